@@ -140,7 +140,9 @@ function microsPerStep(step: (key: Key) => unknown): number {
  */
 function measureAddedWork(putMicros: number): void {
   const keyspace = new Keyspace();
-  for (let at = 0; at < KEYS; at++) keyspace.put(keyAt(at), "x", { revision: 2, lease: undefined });
+  for (let at = 0; at < KEYS; at++) {
+    keyspace.put(keyAt(at), Buffer.from("x"), { revision: 2, lease: undefined });
+  }
   const limits = { isPerChild: false, bytesMax: BYTES_MAX, keysMax: KEYS_MAX };
   const quotas = new PrefixQuotas(PREFIXES.map((each) => ({ prefix: each as Key, ...limits })));
   const traffic = new Traffic(nodeClock);
@@ -151,7 +153,7 @@ function measureAddedWork(putMicros: number): void {
   // The write makes cached bounds age as they do in a node. Its own time is subtracted.
   const write = (key: Key) => {
     keyspace.get(key);
-    keyspace.put("other" as Key, VALUE, { revision: 2, lease: undefined });
+    keyspace.put("other" as Key, value, { revision: 2, lease: undefined });
   };
   const writing = microsPerStep(write);
   const checking = microsPerStep((key) => {

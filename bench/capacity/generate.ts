@@ -39,11 +39,11 @@ export async function generateState(nodes: readonly Node[], objects: number): Pr
 
 /** All keys share one value here, so this process needs little memory. */
 function keyspaceOf(objects: number): Keyspace {
-  const stored = byteStringToBytes(VALUE);
-  const keyspace = new Keyspace(2);
+  // A keyspace copies values out of buffers below 64 KiB.
+  const stored = byteStringToBytes(VALUE.padEnd(64 * 1024)).subarray(0, VALUE.length);
+  const keyspace = new Keyspace();
   for (let object = 0; object < objects; object++) {
-    const key = objectKey(object) as Key;
-    keyspace.load({ key, stored, version: 1, createRevision: 2, modRevision: 2, prev: null });
+    keyspace.put(objectKey(object) as Key, stored, { revision: 2, lease: undefined });
   }
   keyspace.put(objectKey(0) as Key, stored, { revision: 3, lease: undefined });
   keyspace.compact(3);

@@ -351,7 +351,7 @@ export function copyOfString(text: string): string {
 }
 
 /** Writes a byte string. Characters above 255 are a bug. */
-function putString(bytes: Uint8Array, at: number, text: string): void {
+export function putString(bytes: Uint8Array, at: number, text: string): void {
   // For short strings, a loop is as fast as the native call.
   if (text.length > SHORT_CHARS) prototype.latin1Write.call(bytes, text, at, text.length);
   else for (let i = 0; i < text.length; i++) bytes[at + i] = text.charCodeAt(i);

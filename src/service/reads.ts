@@ -22,6 +22,7 @@ import { ContentHash } from "./node-content-hash.ts";
 import { checkRevisionReadable } from "../net/request/revisions.ts";
 import { refusalError } from "./refusals.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
+import { VERSION_COPY_BYTES } from "../core/kv/mvcc/rows.ts";
 import { listMemoryBytes, WINDOW_BYTES, workingMemoryBytes } from "../net/request/limits.ts";
 import {
   reserveBeyondEstimate,
@@ -178,14 +179,17 @@ export class Reads {
     const mustCount = at !== null && query.end !== undefined && listMemoryBytes(most) > 0;
     const past = mustCount ? await this.query({ ...query, countOnly: true }, 0, call) : null;
     const memory = () =>
-      listMemoryBytes(Math.min(most, (past?.found ?? store.sumsOf(query)).count));
+      listMemoryBytes(
+        Math.min(most, (past?.found ?? store.sumsOf(query)).count),
+        VERSION_COPY_BYTES,
+      );
     const { found, ...listing } = await this.#read(
       { call, revision: at, needs: [rangeRequirement(query, "read")], memory },
       (revision) => store.readQuery(query, revision, bytesMax),
     );
     this.#deps.traffic.onRead(call, query.key, found?.bytes ?? 0);
     if (found === null) throw tooLarge(bytesMax);
-    reserveBeyondEstimate(call, listMemoryBytes(found.versions.length));
+    reserveBeyondEstimate(call, listMemoryBytes(found.versions.length, VERSION_COPY_BYTES));
     if (found.bytes > WINDOW_BYTES) {
       // Once the revision is compacted, this result may be all that keeps replaced versions in
       // memory, so charge them to the request.

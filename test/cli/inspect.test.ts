@@ -60,7 +60,14 @@ test("prints the report as text at a terminal", async () => {
 
 test("names data that cannot be converted, and exits with 1", async () => {
   const key = `\u001b${"k".repeat(5_000)}`;
-  const put = { key, stored: "v", version: 1, createRevision: 2, modRevision: 2, prev: null };
+  const put = {
+    key,
+    stored: Buffer.from("v"),
+    version: 1,
+    createRevision: 2,
+    modRevision: 2,
+    prev: null,
+  };
   const buckets = new Map([
     ["key", () => [keyRecordOf(put, 0)]],
     ["meta", () => [boltRecord("term", new Uint8Array(8))]],

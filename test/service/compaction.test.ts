@@ -34,9 +34,9 @@ test("every node frees compacted history without further writes", async () => {
   await service.write({ type: "put", ...last, returnPrevious: false }, within(TIMEOUT_MS));
   await service.write({ type: "compact", revision: revision + 1 }, within(TIMEOUT_MS));
   await service.whenPurged(within(TIMEOUT_MS));
-  expect((await lab.leader()).store["keyspace"]["history"].length).toBe(1);
+  expect((await lab.leader()).store["keyspace"]["history"]["count"]).toBe(1);
   for (const { store } of lab.nodes) {
-    await eventually(() => expect(store["keyspace"]["history"].length).toBe(1));
+    await eventually(() => expect(store["keyspace"]["history"]["count"]).toBe(1));
   }
 });
 

@@ -17,7 +17,7 @@ export function agedState(boundary: number, writes: number, keys: readonly strin
     revision,
     compactRevision: revision,
     bumpRevision: revision,
-    baseVersions: () => keys.map((key) => ({ key, stored: "old", ...written })),
+    baseVersions: () => keys.map((key) => ({ key, stored: Buffer.from("old"), ...written })),
     changes: () => [],
   };
   const counters = { time: position.time, commands: revision, nextLease: boundary - 5 };

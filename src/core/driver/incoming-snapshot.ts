@@ -73,13 +73,16 @@ export class IncomingSnapshot {
 
   /**
    * Reads the next part of the file, which must not change afterwards. Throws MalformedError if the
-   * file is damaged: then the snapshot must be discarded.
+   * file is damaged: then the snapshot must be discarded. Returns false if work remains after the
+   * last part: then call it again, without data.
    */
-  read(data: Uint8Array): void {
+  read(data: Uint8Array): boolean {
     this.received += data.length;
     if (this.received > this.first.bytes) throw new MalformedError("longer than announced");
     this.scanner.push(data);
-    if (this.isComplete) this.scanner.finish();
+    if (!this.isComplete) return true;
+    this.scanner.finish();
+    return this.isLoadedLater || this.restorer.finishSlice();
   }
 
   /**

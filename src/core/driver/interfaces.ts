@@ -88,6 +88,11 @@ export interface Restorer {
    * Throws MalformedError if the chunk is invalid.
    */
   feed(chunk: Uint8Array): void;
-  /** Replaces the state machine's state with the one built from the chunks. */
+  /**
+   * Does about a millisecond of the work that follows the last chunk, and returns true when none is
+   * left. Throws MalformedError if the chunks are incomplete, or do not fit together.
+   */
+  finishSlice(): boolean;
+  /** Does any remaining work, and replaces the state machine's state. */
   commit(): void;
 }

@@ -1,6 +1,6 @@
 /** Opens a data directory: repairs the log, restores the snapshot, and creates the node. */
 import { must } from "../../lib/assert.ts";
-import { NewerFormatError } from "../../lib/bytes.ts";
+import { catchMalformed, type MalformedError, NewerFormatError } from "../../lib/bytes.ts";
 import type { Random } from "../../lib/random.ts";
 import type { RaftOptions } from "../raft/options.ts";
 import { Raft } from "../raft/raft.ts";
@@ -143,19 +143,25 @@ interface Loaded {
 }
 
 function load<Result>(
-  { disk, machine }: OpenNodeOptions<Result>,
+  { disk, machine, runtime }: OpenNodeOptions<Result>,
   name: string,
   done: (loaded: Loaded | StorageError) => void,
 ): void {
   const restorer = machine.restorer();
+  const fail = (problem: MalformedError): void => {
+    if (problem instanceof NewerFormatError) done(new StorageError(`${name}: ${problem.message}`));
+    else done(new DamageError(`${name} cannot be read: ${problem.message}`));
+  };
+  const finish = (file: SnapshotFile): void => {
+    let isDone = false;
+    const problem = catchMalformed(() => void (isDone = restorer.finishSlice()));
+    if (problem !== null) fail(problem);
+    else if (isDone) done({ file, restorer });
+    else runtime.defer(() => finish(file));
+  };
   readSnapshotChunks(disk, name, {
     onChunk: (chunk) => restorer.feed(chunk),
-    onEnd: (problem, file) => {
-      if (problem === null) done({ file, restorer });
-      else if (problem instanceof NewerFormatError)
-        done(new StorageError(`${name}: ${problem.message}`));
-      else done(new DamageError(`${name} cannot be read: ${problem.message}`));
-    },
+    onEnd: (problem, file) => (problem === null ? finish(file) : fail(problem)),
   });
 }
 

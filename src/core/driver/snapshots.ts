@@ -300,15 +300,14 @@ export class Snapshots {
     data: Uint8Array,
     done: (isValid: boolean) => void,
   ): void {
-    const isLast = data.length <= READ_BYTES;
-    incoming.isReading = !isLast;
+    incoming.isReading = false;
     try {
-      incoming.read(data.subarray(0, READ_BYTES));
+      incoming.isReading = !incoming.read(data.subarray(0, READ_BYTES)) || data.length > READ_BYTES;
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error;
       return done(false);
     }
-    if (isLast) return done(true);
+    if (!incoming.isReading) return done(true);
     this.deps.defer(() => this.read(incoming, data.subarray(READ_BYTES), done));
   }
 

@@ -1,12 +1,11 @@
 /** Checks the net growth of a command against the prefix quotas, and measures how full they are. */
 import { must } from "../../lib/assert.ts";
-import type { Key } from "./mvcc/key.ts";
+import { type Key, lowerBound } from "./mvcc/key.ts";
 import type { KeyIndex } from "./mvcc/key-index.ts";
 import type { Keyspace } from "./mvcc/keyspace.ts";
 import { type KeyRange, type Span, spanOf } from "./mvcc/query.ts";
 import { type IncrementalRead, SliceBudget } from "./mvcc/range.ts";
 import { compareKeys } from "./mvcc/tree.ts";
-import { lowerBound } from "./mvcc/tree-node.ts";
 import { type Child, childOf, endOf, visitChildren } from "./mvcc/usage.ts";
 import { versionBytes, VERSION_BYTES } from "./mvcc/version.ts";
 import type { PrefixQuota, PrefixQuotas } from "./prefix-quotas.ts";

@@ -11,9 +11,8 @@
 import { type ByteReader, ByteWriter } from "../../lib/bytes.ts";
 import { byteCodecs, checked, type Codec } from "../../lib/codec.ts";
 import { crc32c } from "../../lib/crc32c.ts";
-import { KEY_BYTES_MAX, type Key } from "./mvcc/key.ts";
+import { KEY_BYTES_MAX, type Key, lowerBound } from "./mvcc/key.ts";
 import { compareKeys } from "./mvcc/tree.ts";
-import { lowerBound } from "./mvcc/tree-node.ts";
 import { type Child, childOf } from "./mvcc/usage.ts";
 import { FIXED_RULES } from "./rules.ts";
 

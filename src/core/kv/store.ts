@@ -15,6 +15,7 @@ import { Digest } from "./digest.ts";
 import { withCopiedValues } from "./commands/copy-values.ts";
 import type { Key } from "./mvcc/key.ts";
 import { Keyspace, type RevisionProblem } from "./mvcc/keyspace.ts";
+import type { IsSending } from "./mvcc/reclaimer.ts";
 import { Leases } from "./leases.ts";
 import {
   countRange,
@@ -66,7 +67,7 @@ export class KvStore {
   private state: ReplicatedState;
   private time = 0;
   private readonly timeline = new Timeline();
-  private readonly listeners = new Set<(change: StoreChange) => void>();
+  private readonly listeners = new Map<(change: StoreChange) => void, IsSending | undefined>();
 
   /** Tests can override the threshold for bulk deletions: see Keyspace. */
   constructor(bulkDeleteThreshold?: number, guard = UNGUARDED) {
@@ -103,12 +104,11 @@ export class KvStore {
   /**
    * Calls `listener` after each command that creates a revision or changes users. `restored` means
    * that a snapshot or a bump left a gap in the history. Returns a function that unsubscribes.
+   * A listener that keeps a DeletedRange beyond the call must pass `isSending`.
    */
-  listen(listener: (change: StoreChange) => void): () => void {
-    this.listeners.add(listener);
-    return () => {
-      this.listeners.delete(listener);
-    };
+  listen(listener: (change: StoreChange) => void, isSending?: IsSending): () => void {
+    this.listeners.set(listener, isSending);
+    return () => void this.listeners.delete(listener);
   }
 
   /**
@@ -332,12 +332,12 @@ export class KvStore {
     return this.keyspace.pinned(revision, readAll(this.keyspace.index, revision, onPage));
   }
 
-  /** Measures a prefix in slices, as it is now. */
+  /** Measures a prefix in slices, as it is at the first slice. */
   readUsage(query: UsageQuery, withHistory = true): IncrementalRead<UsageReport> {
-    const { keyspace, compactRevision } = this;
-    const historyFrom = withHistory && this.historyBytes > 0 ? compactRevision : null;
-    const slices = readUsage(keyspace.index.clone(), { ...query, historyFrom });
-    return keyspace.pinned(compactRevision, slices);
+    return this.keyspace.frozen(({ index, compactRevision }) => {
+      const historyFrom = withHistory && this.historyBytes > 0 ? compactRevision : null;
+      return readUsage(index, { ...query, historyFrom });
+    });
   }
 
   measureQuotas(quotas = this.prefixQuotas): IncrementalRead<readonly QuotaUse[]> {
@@ -404,7 +404,7 @@ export class KvStore {
   }
 
   onLogCompacted(): void {
-    this.keyspace.values.onLogCompacted();
+    this.keyspace.onLogCompacted();
   }
 
   typeOf(command: Uint8Array): string {
@@ -480,11 +480,12 @@ export class KvStore {
 
   private purgeNow(count: number): number {
     const ended = this.state.leases.ended.purge(this.compactRevision, count);
-    return Math.max(ended, this.keyspace.purge(count));
+    const isSending = (at: number) => [...this.listeners.values()].some((each) => each?.(at));
+    return Math.max(ended, this.keyspace.purge(count, isSending));
   }
 
   private notify(change: StoreChange): void {
-    for (const listener of this.listeners)
+    for (const listener of this.listeners.keys())
       this.guard.contained("a listener", () => listener(change));
   }
 }

@@ -64,6 +64,7 @@ export class WatchHub {
   readonly #groups = new GroupIndex();
   readonly #watchers = new Set<Watcher>();
   readonly #unsynced = new Set<Watcher>();
+  readonly #withPartial = new Set<Watcher>();
   readonly #shares: FairShares;
   readonly #live: LiveDelivery;
   readonly #catchUp: CatchUp;
@@ -89,7 +90,10 @@ export class WatchHub {
     this.#shares = new FairShares(limits.watchersMax);
     this.#live = new LiveDelivery(context);
     this.#catchUp = new CatchUp(context, this.#live);
-    this.#stopListening = store.listen((change) => this.#guarded(() => this.#onChange(change)));
+    this.#stopListening = store.listen(
+      (change) => this.#guarded(() => this.#onChange(change)),
+      (revision) => this.#isSending(revision),
+    );
   }
 
   /** The number of open watches. */
@@ -125,6 +129,7 @@ export class WatchHub {
       {
         group,
         eventsSent: this.eventsSent,
+        withPartial: this.#withPartial,
         sink: new GuardedSink(sink, this.#deps.store.guard, () => this.#close(watcher)),
         cursor: since,
         client,
@@ -161,6 +166,14 @@ export class WatchHub {
   /** Whether any change after `revision` is compacted. */
   #isCompacted(revision: number): boolean {
     return revision + 1 < this.#deps.store.compactRevision;
+  }
+
+  /** The events of a bulk deletion are created as they are sent, so its rows must stay. */
+  #isSending(revision: number): boolean {
+    for (const { partial } of this.#withPartial) {
+      if (partial !== null && partial.batch.first <= revision) return true;
+    }
+    return this.#live.isUnsent(revision);
   }
 
   #resume(watcher: Watcher): void {
@@ -311,6 +324,7 @@ export class WatchHub {
     this.#shares.release(watcher.client);
     watcher.state = "closed";
     watcher.partial = null;
+    this.#withPartial.delete(watcher);
     this.#unsynced.delete(watcher);
     watcher.group.synced.delete(watcher);
     this.#groups.leave(watcher.group);

@@ -54,6 +54,11 @@ export class LiveDelivery {
     return this.#round !== null;
   }
 
+  /** Whether events of this revision may be pending, or part of the round in progress. */
+  isUnsent(revision: number): boolean {
+    return this.hasWork && revision > this.#sentTo;
+  }
+
   /** Collects the events of newly applied changes. */
   onApplied(): void {
     const { store, groups, limits } = this.#context;

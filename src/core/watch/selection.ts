@@ -37,8 +37,8 @@ export function eventOf(
   if (!kinds.has(kind)) return null;
   // The state before the compaction revision can no longer be read.
   const isKnown = withPrevious && version.modRevision > compactRevision;
-  const { prev } = version;
-  return { kind, version, previous: isKnown && prev !== null && isLive(prev) ? prev : null };
+  const prev = isKnown ? version.prev : null;
+  return { kind, version, previous: prev !== null && isLive(prev) ? prev : null };
 }
 
 function kindOf(version: Version): EventKind {

@@ -48,6 +48,7 @@ export type WatcherOptions = Pick<
   Watcher,
   | "group"
   | "eventsSent"
+  | "withPartial"
   | "sink"
   | "cursor"
   | "client"
@@ -61,6 +62,8 @@ export class Watcher {
   readonly group: WatcherGroup;
   /** Counts the events of all watches. */
   readonly eventsSent: Meter;
+  /** All watchers that have a `partial`. */
+  readonly withPartial: Set<Watcher>;
   readonly sink: WatchSink;
   readonly client: string;
   state: WatcherState = "unsynced";
@@ -92,6 +95,7 @@ export class Watcher {
   constructor(options: WatcherOptions, now: number) {
     this.group = options.group;
     this.eventsSent = options.eventsSent;
+    this.withPartial = options.withPartial;
     this.sink = options.sink;
     this.client = options.client;
     this.progressMs = options.progressMs;
@@ -135,6 +139,8 @@ export class Watcher {
     const to = from + fragment.events.length;
     // Set before the call, as the sink may close the watch.
     this.partial = to < batch.length ? { batch, from: to } : null;
+    if (this.partial === null) this.withPartial.delete(this);
+    else this.withPartial.add(this);
     this.eventsSent.add(now, fragment.events.length);
     this.#recordWrite(this.sink.events(fragment), now);
     return fragment.encodedBytes - before;

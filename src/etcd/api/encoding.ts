@@ -1,6 +1,6 @@
 /**
  * Encodes responses that can be large. Lists are encoded directly from the stored items while the
- * response is sent, so they need memory only for references.
+ * response is sent, so they need no memory for the values.
  *
  * Requests use the library's decoders, which take too little time to justify replacing them.
  */
@@ -21,7 +21,7 @@ export type Encoding = Generator<undefined, Uint8Array | LargeBody, undefined>;
 export interface FieldWriter {
   number(field: number, value: Uint64): void;
   /** A string value has one character per byte. */
-  bytes(field: number, value: StoredValue): void;
+  bytes(field: number, value: StoredValue | string): void;
   message<Item>(field: number, fields: FieldEncoder<Item>, item: Item): void;
 }
 
@@ -44,7 +44,7 @@ class Sizer implements FieldWriter {
     this.size += numberBytes(value);
   }
 
-  bytes(_field: number, { length }: StoredValue): void {
+  bytes(_field: number, { length }: StoredValue | string): void {
     if (length > 0) this.size += 1 + varintBytes(length) + length;
   }
 
@@ -100,7 +100,7 @@ export class MessageWriter implements FieldWriter {
     this.#out.varint64(value);
   }
 
-  bytes(field: number, value: StoredValue): void {
+  bytes(field: number, value: StoredValue | string): void {
     if (value.length === 0) return;
     this.#out.u8((field << 3) | LENGTH_DELIMITED);
     if (typeof value === "string") this.#out.sizedString(value);

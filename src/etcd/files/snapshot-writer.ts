@@ -25,9 +25,7 @@ const NAMED_USERS_MAX = 10;
 const EMPTY_BUCKETS = ["alarm", "cluster", "members", "members_removed"];
 
 interface Plan {
-  /**
-   * The key versions that precede the history, by revision. Each reference takes 10 to 20 bytes.
-   */
+  /** The key versions that precede the history, by revision. Each is a copy without its value. */
   readonly bases: BTree<Version, undefined>;
   /** For some keys, the revision before which their records are left out. */
   readonly cuts: ReadonlyMap<Key, number>;

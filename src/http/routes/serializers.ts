@@ -85,7 +85,7 @@ function serializeValue(stored: StoredValue) {
 const PLAIN = /^[ -~]*$/;
 
 /** Bytes as text if they are UTF-8, otherwise as base64. */
-function readable(stored: StoredValue): { text: string; encoding: "utf8" | "base64" } {
+function readable(stored: StoredValue | string): { text: string; encoding: "utf8" | "base64" } {
   if (typeof stored === "string" && PLAIN.test(stored)) return { text: stored, encoding: "utf8" };
   const bytes =
     typeof stored === "string" ? Buffer.from(stored, "latin1") : bufferOf(storedValueBytes(stored));

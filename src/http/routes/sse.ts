@@ -1,5 +1,5 @@
 /** Encodes watch events as Server-Sent Events. */
-import { type KeyValue, keyValueOf } from "../../core/kv/mvcc/version.ts";
+import { type KeyValue, keyValueOf, metadataOf } from "../../core/kv/mvcc/version.ts";
 import type { Encoder } from "../../core/watch/batch.ts";
 import type { WatchEvent } from "../../core/watch/selection.ts";
 import type { WatchFailure } from "../../core/watch/watcher.ts";
@@ -48,6 +48,6 @@ export function serializeEvent({ version, previous }: WatchEvent) {
   const now =
     stored === null
       ? { ...serializeKey(key), mod_revision: modRevision }
-      : serializeItem({ ...version, value: stored });
+      : serializeItem({ key, value: stored, ...metadataOf(version) });
   return previous === null ? now : { ...now, prev: serializeItem(keyValueOf(previous)) };
 }

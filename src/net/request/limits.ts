@@ -17,8 +17,10 @@ export function workingMemoryBytes(dataBytes: number): number {
   return dataBytes <= INLINE_WORK_BYTES ? 0 : 3 * dataBytes;
 }
 
-/** The memory for sending a list that holds only references to stored items, even if sorted. */
-export function listMemoryBytes(count: number): number {
-  const bytes = 32 * count;
-  return bytes <= INLINE_WORK_BYTES ? 0 : bytes + WINDOW_BYTES;
+/** A list of up to this many items is built and sent at once, and never waits for memory. */
+const INLINE_LIST_ITEMS = 512;
+
+/** The memory for sending a list. By default it holds only references, even if it is sorted. */
+export function listMemoryBytes(count: number, itemBytes = 32): number {
+  return count <= INLINE_LIST_ITEMS ? 0 : count * itemBytes + WINDOW_BYTES;
 }

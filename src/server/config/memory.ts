@@ -16,7 +16,7 @@ const CONNECTIONS_MIN = 1_024;
 const YOUNG_BYTES = 96 * MIB;
 
 /**
- * The memory available to this process. Keys and small values live in V8's heap, whose limit is the
+ * The memory available to this process. Leases and requests live in V8's heap, whose limit is the
  * machine's memory unless the operator has set one: see heap-limit.ts.
  */
 export function availableBytes(): number {

@@ -104,6 +104,7 @@ beforeEach(() => {
             calls.push("feed");
             chunks.push(new TextDecoder().decode(chunk));
           },
+          finishSlice: () => true,
           commit: () => {
             state = chunks;
           },

@@ -74,6 +74,9 @@ function copy(store: KvStore, meter: Meter): void {
   const other = new KvStore();
   const restorer = other.restorer();
   for (const chunk of chunks) meter("restore a chunk", () => restorer.feed(chunk));
+  for (state.isDone = false; !state.isDone; ) {
+    meter("index a slice", () => void (state.isDone = restorer.finishSlice()));
+  }
   meter("finish a restore", () => restorer.commit());
   assert(other.digest === store.digest, "the restored store differs");
   assert(other.liveKeys === store.liveKeys, "keys were lost");

@@ -133,8 +133,16 @@ const OTHER_NUMBERS = {
     "mvcc/keyspace.ts: BULK_DELETE_THRESHOLD PAUSE_KEYS",
     "store.ts: DETACH_BATCH PURGE_PER_COMMAND",
     "mvcc/version-tree.ts: ENTRIES_MAX ENTRIES_FEW",
-    "mvcc/value-store.ts: KIB MIB FILL_MAX FILL_SPREAD SHARED_BYTES_MAX SLAB_BYTES_MIN",
-    "mvcc/value-store.ts: STRING_BYTES_MAX UNUSED_BYTES_MIN UNUSED_RATIO_MAX",
+    "mvcc/slab-store.ts: KIB MIB FILL_MAX FILL_STEP ROUND_SHARE SHARED_BYTES_MAX SLAB_BYTES_MIN",
+    "mvcc/slab-store.ts: IN_PLACE_BUFFER_BYTES_MIN UNUSED_BYTES_MIN UNUSED_RATIO_MAX",
+    "mvcc/reclaimer.ts: STEP_ROWS STEP_BYTES",
+    "mvcc/row-sort.ts: FEW_ROWS SLICE_ROWS BUCKETS",
+    "mvcc/rows.ts: COPIED_KEY_BYTES_MAX VERSION_COPY_BYTES",
+  ],
+  "the layout of rows in memory": [
+    "mvcc/row-pages.ts: ROW_WORDS PAGE_BITS PAGE_ROWS FIRST_PAGE_ROWS KIND FREE NEXT_FREE",
+    "mvcc/rows.ts: LIVE DELETED EXPIRED PREVIOUS KEY VALUE OFFSET LENGTH LEASE_HIGH LEASE_LOW",
+    "mvcc/rows.ts: MOD_REVISION CREATE_REVISION VERSION TWO_32 SAFE_HIGH_WORD",
   ],
   "they are local to a node": [
     "auth/password-hash.ts: BCRYPT_COST_MAX BCRYPT_COST_MIN",

@@ -95,7 +95,8 @@ export function historyIn(store: KvStore) {
     return lines;
   };
   const events = Array.from(expandChanges(store.changesFrom(from)), (change) => {
-    return lineOf({ ...change, value: isLive(change) ? byteString(valueOf(change)) : null });
+    const value = isLive(change) ? byteString(valueOf(change)) : null;
+    return lineOf({ ...change, key: change.key, value });
   });
   return { revision, from, past: keysAt(Math.max(1, from)), now: keysAt(revision), events };
 }

@@ -14,6 +14,7 @@ import { replication } from "./catalogue/replication.ts";
 import { requests } from "./catalogue/requests.ts";
 import { restarts } from "./catalogue/restarts.ts";
 import { restores } from "./catalogue/restores.ts";
+import { rows } from "./catalogue/rows.ts";
 import { capacity } from "./catalogue/capacity.ts";
 import { sessions } from "./catalogue/sessions.ts";
 import { slowDisks } from "./catalogue/slow-disks.ts";
@@ -45,6 +46,7 @@ export const catalogue: readonly Mutation[] = [
   ...userRights,
   ...watch,
   ...ranges,
+  ...rows,
   ...restores,
   ...capacity,
   ...divergence,

@@ -1,5 +1,6 @@
 /** The single write path for keys, which also keeps their lease attachments up to date. */
 import { must } from "../../../lib/assert.ts";
+import { copyOfString } from "../../../lib/bytes.ts";
 import { type Key, keyAfter } from "../mvcc/key.ts";
 import type { Keyspace, PutOptions } from "../mvcc/keyspace.ts";
 import type { Leases } from "../leases.ts";
@@ -44,14 +45,15 @@ export function putKey(
   const before = live?.lease;
   const kept = lease.kind === "keep" || lease.kind === "mustKeep" ? before : undefined;
   const stored =
-    value === "keep"
-      ? must(live, "cannot keep the value of a missing key").stored
-      : keyspace.values.keep(value);
+    value === "keep" ? must(live, "cannot keep the value of a missing key").stored : value;
   if (before !== undefined && kept === undefined) leases.detach(before, key);
   const attachedTo = kept ?? newLease(leases, lease, time);
   const version = keyspace.put(key, stored, { revision, lease: attachedTo, origin });
-  // Reuse the keyspace's string, so that the key is not stored twice.
-  if (attachedTo !== undefined && kept === undefined) leases.attach(attachedTo, version.key);
+  // A string that was in a Set or Map, as the keys of a transaction are, stays in a V8 table for
+  // life. The garbage collector scans that table during a pause, so the lease keeps a copy.
+  if (attachedTo !== undefined && kept === undefined) {
+    leases.attach(attachedTo, copyOfString(key) as Key);
+  }
   return version;
 }
 

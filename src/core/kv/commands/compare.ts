@@ -136,11 +136,9 @@ export function evaluateComparison(comparison: Comparison, live: LiveVersion | n
   );
 }
 
-/** A byte string of at least the first `length` bytes of a value, for bytewise comparison. */
-export function valuePrefix(stored: StoredValue, length: number): string {
-  return typeof stored === "string"
-    ? stored
-    : byteString(storedValueBytes(stored).subarray(0, length));
+/** A byte string of the first `length` bytes of a value, for bytewise comparison. */
+function valuePrefix(stored: StoredValue, length: number): string {
+  return byteString(storedValueBytes(stored), 0, Math.min(length, stored.length));
 }
 
 function relates<Of extends string | Uint64>(a: Of, relation: Relation, b: Of): boolean {

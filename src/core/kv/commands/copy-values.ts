@@ -3,7 +3,6 @@
  * each view of a stored value would prevent a whole slab from being freed.
  */
 import type { KvResult, OperationResult, TxnResult } from "./result.ts";
-import { STRING_BYTES_MAX } from "../mvcc/value-store.ts";
 import type { KeyValue } from "../mvcc/version.ts";
 
 export function withCopiedValues(result: KvResult): KvResult {
@@ -29,9 +28,8 @@ function keptOperation(result: OperationResult): OperationResult {
   return { ...result, previous: keptValue(result.previous) };
 }
 
-/** Short values are stored as strings, so reading one has already copied it. */
 function keptValue(found: KeyValue): KeyValue {
   const { value } = found;
-  const isOwn = value.length <= STRING_BYTES_MAX || value.length * 2 > value.buffer.byteLength;
+  const isOwn = value.length * 2 > value.buffer.byteLength;
   return isOwn ? found : { ...found, value: new Uint8Array(value) };
 }

@@ -8,13 +8,12 @@
  */
 import { sizeOfItem } from "../mvcc/selection.ts";
 import type { Compare } from "./compare.ts";
-import type { Key } from "../mvcc/key.ts";
+import { type Key, lowerBound } from "../mvcc/key.ts";
 import type { Keyspace } from "../mvcc/keyspace.ts";
 import type { Operation } from "./operation.ts";
 import { isKeyInRange, type KeyRange, spanOf } from "../mvcc/query.ts";
 import { FIXED_RULES, type Rules } from "../rules.ts";
 import { compareKeys } from "../mvcc/tree.ts";
-import { lowerBound } from "../mvcc/tree-node.ts";
 import type { LiveVersion } from "../mvcc/version.ts";
 
 /** Any operation except a nested transaction. */

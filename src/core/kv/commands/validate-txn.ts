@@ -1,5 +1,5 @@
 /** Stateless validation of a transaction: its size limits, and that it writes no key twice. */
-import type { Key } from "../mvcc/key.ts";
+import { type Key, lowerBound } from "../mvcc/key.ts";
 import {
   DEPTH_MAX,
   LONG_TXN_LENGTH_MAX,
@@ -10,7 +10,6 @@ import {
   flattenTxns,
 } from "./operation.ts";
 import { FIXED_RULES } from "../rules.ts";
-import { lowerBound } from "../mvcc/tree-node.ts";
 
 type List = readonly Operation[];
 type Write = Extract<Operation, { readonly type: "put" | "increment" | "delete" }>;

@@ -1,6 +1,7 @@
 /** A bulk deletion, which the history records as one change regardless of its size. */
 import { must } from "../../../lib/assert.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
+import type { Row } from "./row-pages.ts";
 import { type LiveVersion, tombstoneOf, type Version, VERSION_BYTES } from "./version.ts";
 import type { VersionTree } from "./version-tree.ts";
 
@@ -13,7 +14,7 @@ export interface DeleteOptions {
 
 /**
  * Holds the deleted versions in the subtree that was cut out of the index. Tombstones are created
- * on demand. Immutable.
+ * on demand. It is immutable, and readable until it is purged and no watch is sending its events.
  */
 export class DeletedRange {
   /** The first and the last deleted key. */
@@ -76,6 +77,11 @@ export class DeletedRange {
   /** The deleted versions that had a lease, in key order. */
   leased(): Iterator<LiveVersion> {
     return this.tree.leased();
+  }
+
+  /** The rows of the deleted versions, for the reclaimer. */
+  rows(): Iterator<Row> {
+    return this.tree.rows();
   }
 
   /** The number of deleted keys in `[start, end)`. A null `end` is unbounded. */

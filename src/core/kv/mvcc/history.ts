@@ -2,7 +2,9 @@
 import { must } from "../../../lib/assert.ts";
 import { type Change, DeletedRange } from "./deleted-range.ts";
 import { FIXED_RULES } from "../rules.ts";
-import { isLive, VERSION_BYTES, versionBytes } from "./version.ts";
+import { NO_ROW, type Row } from "./row-pages.ts";
+import type { Rows } from "./rows.ts";
+import { isLive, type Version, VERSION_BYTES, versionBytes } from "./version.ts";
 
 /** Changes per block. Blocks keep appending and dropping cheap at any length. */
 const BLOCK = 1024;
@@ -10,19 +12,23 @@ const BLOCK = 1024;
 /** A measure of the history, of which each change has a running total. */
 export type Measure = "bytes" | "versions" | "weight";
 
-interface Block {
-  /** Dropped changes are set to null, so that their values can be collected. */
-  readonly changes: (Change | null)[];
-  /** The running total of history bytes, up to and including each change. */
-  readonly bytes: number[];
-  /** The running total of versions, up to and including each change. */
-  readonly versions: number[];
-  /** The running total of `weightOf`, up to and including each change. */
-  readonly weight: number[];
+/** A change as the history stores it. */
+export type StoredChange = Row | DeletedRange;
+
+/** For each measure, the running total up to and including each change. */
+interface Block extends Readonly<Record<Measure, Float64Array>> {
+  /** Dropped changes are set to NO_ROW. */
+  readonly changes: StoredChange[];
+}
+
+interface Place {
+  readonly block: Block;
+  readonly at: number;
 }
 
 /** A queue of changes in revision order. Changes with the same revision are adjacent. */
 export class History {
+  private readonly rows: Rows;
   /** All blocks except the last are full. */
   private readonly blocks: Block[] = [];
   /** How many changes of the first block have been dropped. */
@@ -36,44 +42,50 @@ export class History {
   private deletedAt = 0;
   private tombstones = 0;
 
-  get length(): number {
-    return this.count;
+  constructor(rows: Rows) {
+    this.rows = rows;
   }
 
-  append(change: Change): void {
+  /** The revision of the oldest change, or infinity if there is none. */
+  get firstRevision(): number {
+    return this.count === 0 ? Number.POSITIVE_INFINITY : this.revisionAt(this.locate(0));
+  }
+
+  append(change: StoredChange): void {
     let block = this.blocks.at(-1);
     if (block === undefined || block.changes.length === BLOCK) {
-      block = { changes: [], bytes: [], versions: [], weight: [] };
+      const column = (): Float64Array => new Float64Array(BLOCK);
+      block = { changes: [], bytes: column(), versions: column(), weight: column() };
       this.blocks.push(block);
     }
     const { totals } = this;
-    block.changes.push(change);
-    block.bytes.push((totals.bytes += bytesOfChange(change)));
-    block.versions.push((totals.versions += versionsOf(change)));
-    block.weight.push((totals.weight += this.weightOf(change)));
+    const { bytes, versions } = this.replacedBy(change);
+    const at = block.changes.push(change) - 1;
+    block.bytes[at] = totals.bytes += bytes;
+    block.versions[at] = totals.versions += versions;
+    block.weight[at] = totals.weight += this.weightOf(change, bytes);
     this.count++;
   }
 
-  /** The oldest change. The history must not be empty. */
-  first(): Change {
-    return must(this.blocks[0]?.changes[this.dropped], "the history is empty");
-  }
-
-  dropFirst(): void {
+  /** Removes and returns the oldest change. The history must not be empty. */
+  dropFirst(): StoredChange {
     const block = must(this.blocks[0], "the history is empty");
+    const change = must(block.changes[this.dropped], "the history is empty");
     this.droppedTotals.bytes = block.bytes[this.dropped] ?? 0;
     this.droppedTotals.versions = block.versions[this.dropped] ?? 0;
     this.droppedTotals.weight = block.weight[this.dropped] ?? 0;
-    block.changes[this.dropped++] = null;
+    block.changes[this.dropped++] = NO_ROW;
     this.count--;
-    if (this.dropped < BLOCK) return;
-    this.blocks.shift();
-    this.dropped = 0;
+    if (this.dropped === BLOCK) {
+      this.blocks.shift();
+      this.dropped = 0;
+    }
+    return change;
   }
 
   /** The part of a total from changes before `revision`, which a compaction there frees. */
   totalBefore(revision: number, measure: Measure): number {
-    const position = this.search((block, at) => revisionAt(block, at) >= revision);
+    const position = this.search((place) => this.revisionAt(place) >= revision);
     if (position === 0) return this.droppedTotals[measure];
     const { block, at } = this.locate(position - 1);
     return must(block[measure][at], "no change at this position");
@@ -87,10 +99,8 @@ export class History {
   /** The oldest compaction revision that leaves at most `max`, or null if there is none. */
   compactionRevisionFor(max: number, measure: Measure): number | null {
     const enough = this.totals[measure] - max;
-    const position = this.search((block, at) => (block[measure][at] ?? 0) >= enough);
-    if (position === this.count) return null;
-    const { block, at } = this.locate(position);
-    return revisionAt(block, at) + 1;
+    const position = this.search(({ block, at }) => (block[measure][at] ?? 0) >= enough);
+    return position === this.count ? null : this.revisionAt(this.locate(position)) + 1;
   }
 
   /**
@@ -98,10 +108,27 @@ export class History {
    * iteration may be skipped.
    */
   from(revision: number): Iterable<Change> {
-    const start = this.search((block, at) => revisionAt(block, at) >= revision) + this.dropped;
+    const start = this.search((place) => this.revisionAt(place) >= revision) + this.dropped;
     const blocks = this.blocks.slice(Math.floor(start / BLOCK)).map(({ changes }) => changes);
     const count = this.count + this.dropped - start;
-    return { [Symbol.iterator]: () => walk(blocks, start % BLOCK, count) };
+    return { [Symbol.iterator]: () => this.walk(blocks, start % BLOCK, count) };
+  }
+
+  private *walk(blocks: StoredChange[][], start: number, count: number): Generator<Change> {
+    for (let at = start; at < start + count; at++) {
+      const change = blocks[Math.floor(at / BLOCK)]?.[at % BLOCK] ?? NO_ROW;
+      if (change !== NO_ROW) yield change instanceof DeletedRange ? change : this.rows.read(change);
+    }
+  }
+
+  /** The `bytesOfChange` of a change, and the number of versions that it counts. */
+  private replacedBy(change: StoredChange): { bytes: number; versions: number } {
+    if (change instanceof DeletedRange) return { bytes: change.bytes, versions: 2 * change.count };
+    const { rows } = this;
+    const previous = rows.previousOf(change);
+    if (!rows.isLive(previous)) return { bytes: 0, versions: 0 };
+    const tombstones = rows.isLive(change) ? 0 : 1;
+    return { bytes: rows.sizeOf(previous) + tombstones * VERSION_BYTES, versions: 1 + tombstones };
   }
 
   /**
@@ -110,64 +137,49 @@ export class History {
    * unused under steady updates. A large delete stores no tombstones, so only the first ones of a
    * revision count. That does not depend on how this node has recorded the delete.
    */
-  private weightOf(change: Change): number {
+  private weightOf(change: StoredChange, bytes: number): number {
+    const { rows } = this;
     const isRange = change instanceof DeletedRange;
-    const bytes = bytesOfChange(change);
-    if (!isRange && isLive(change)) return bytes + Math.min(bytes, versionBytes(change));
-    if (change.modRevision !== this.deletedAt) this.tombstones = 0;
+    if (!isRange && rows.isLive(change)) return bytes + Math.min(bytes, rows.sizeOf(change));
+    const revision = this.revisionOf(change);
+    if (revision !== this.deletedAt) this.tombstones = 0;
     const count = isRange ? change.count : 1;
     const counted = Math.min(count, FIXED_RULES.weighedTombstonesMax - this.tombstones);
-    this.deletedAt = change.modRevision;
+    this.deletedAt = revision;
     this.tombstones += counted;
     return bytes - (count - counted) * VERSION_BYTES;
   }
 
-  /** Binary search for the first position that satisfies `holds`. Returns `length` if none does. */
-  private search(holds: (block: Block, at: number) => boolean): number {
+  /** Binary search for the first position that satisfies `holds`. Returns `count` if none does. */
+  private search(holds: (place: Place) => boolean): number {
     let low = 0;
     let high = this.count;
     while (low < high) {
       const middle = Math.floor((low + high) / 2);
-      const { block, at } = this.locate(middle);
-      if (holds(block, at)) high = middle;
+      if (holds(this.locate(middle))) high = middle;
       else low = middle + 1;
     }
     return low;
   }
 
-  private locate(position: number): { block: Block; at: number } {
+  private locate(position: number): Place {
     const at = position + this.dropped;
     const block = must(this.blocks[Math.floor(at / BLOCK)], "no change at this position");
     return { block, at: at % BLOCK };
   }
+
+  private revisionAt({ block, at }: Place): number {
+    return this.revisionOf(must(block.changes[at], "no change at this position"));
+  }
+
+  private revisionOf(change: StoredChange): number {
+    return change instanceof DeletedRange ? change.modRevision : this.rows.modRevisionOf(change);
+  }
 }
 
 /** The size of the version that a change replaces, plus that of its tombstone. */
-export function bytesOfChange(change: Change): number {
-  if (change instanceof DeletedRange) return change.bytes;
+export function bytesOfChange(change: Version): number {
   const { prev } = change;
   const bytes = prev !== null && isLive(prev) ? versionBytes(prev) : 0;
   return isLive(change) ? bytes : bytes + versionBytes(change);
-}
-
-/** The number of versions that `bytesOfChange` counts. */
-function versionsOf(change: Change): number {
-  if (change instanceof DeletedRange) return 2 * change.count;
-  const { prev } = change;
-  return (prev !== null && isLive(prev) ? 1 : 0) + (isLive(change) ? 0 : 1);
-}
-
-function revisionAt(block: Block, at: number): number {
-  return must(block.changes[at], "no change at this position").modRevision;
-}
-
-function* walk(
-  blocks: readonly (readonly (Change | null)[])[],
-  start: number,
-  count: number,
-): Generator<Change> {
-  for (let at = start; at < start + count; at++) {
-    const change = blocks[Math.floor(at / BLOCK)]?.[at % BLOCK];
-    if (change) yield change;
-  }
 }

@@ -2,9 +2,12 @@
  * Maps each key to its newest version. Live keys are in one tree, individually deleted keys in
  * another, and each bulk deletion keeps the subtree that it cut out.
  */
-import { type Change, DeletedRange, type DeleteOptions } from "./deleted-range.ts";
+import { DeletedRange, type DeleteOptions } from "./deleted-range.ts";
+import type { StoredChange } from "./history.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
 import type { Span } from "./query.ts";
+import { NO_ROW, type Row } from "./row-pages.ts";
+import type { Rows } from "./rows.ts";
 import { BTree, compareKeys } from "./tree.ts";
 import type { Aggregates } from "./tree-node.ts";
 import { isLive, type LiveVersion, type Version } from "./version.ts";
@@ -27,10 +30,6 @@ type Place = Pick<Version, "key" | "modRevision">;
 /** The distance between waypoints, which bounds the `prev` links that a historical read follows. */
 const WAYPOINT_INTERVAL = 32;
 
-function isWaypoint({ version, prev }: Version): boolean {
-  return prev !== null && version % WAYPOINT_INTERVAL === 1;
-}
-
 function comparePlaces(a: Place, b: Place): number {
   return compareKeys(a.key, b.key) || a.modRevision - b.modRevision;
 }
@@ -43,15 +42,22 @@ function comparePlaces(a: Place, b: Place): number {
  * of the key do not link to it.
  */
 export class KeyIndex {
-  private live = new VersionTree<LiveVersion>();
-  private deleted = new VersionTree<Version>();
+  private readonly rows: Rows;
+  private live: VersionTree<LiveVersion>;
+  private deleted: VersionTree<Version>;
   /** Bulk deletions, newest first. A key may be in several of them, and also be live. */
   private ranges: DeletedRange[] = [];
   /** Shortcuts into the version chains of keys that are often written or recreated. */
-  private waypoints = new BTree<Place, Version>(undefined, comparePlaces);
+  private waypoints = new BTree<Place, Row>(undefined, comparePlaces);
   /** Caches the last lookup, because a write looks up its key several times. */
   private lastKey: Key | null = null;
   private lastLive: LiveVersion | null = null;
+
+  constructor(rows: Rows) {
+    this.rows = rows;
+    this.live = new VersionTree(rows);
+    this.deleted = new VersionTree(rows);
+  }
 
   /** The totals of all live keys. */
   get liveSums(): Readonly<Aggregates> {
@@ -78,13 +84,14 @@ export class KeyIndex {
   }
 
   /** The key's newest version or tombstone, which becomes `prev` of the next version. */
-  newestOf(key: Key): Version | null {
-    return this.liveOf(key) ?? this.deleted.get(key);
+  newestRowOf(key: Key): Row {
+    const live = this.live.rowOf(key);
+    return live === NO_ROW ? this.deleted.rowOf(key) : live;
   }
 
   /** The key's version at `revision`, or null if it did not exist then. */
   at(key: Key, revision: number): LiveVersion | null {
-    let found = this.newestOf(key);
+    let found = this.liveOf(key) ?? this.deleted.get(key);
     for (const range of this.ranges) {
       if (range.modRevision <= revision) break;
       found = range.of(key) ?? found;
@@ -138,9 +145,13 @@ export class KeyIndex {
   firstAfter(newest: Version, revision: number): Version {
     const { key, prev, modRevision } = newest;
     if (prev === null || prev.modRevision <= revision) return newest;
-    const near = this.waypoints.nextHigherPair({ key, modRevision: revision })?.[1];
-    let version = near?.key === key && near.modRevision < modRevision ? near : newest;
-    while (version.prev !== null && version.prev.modRevision > revision) version = version.prev;
+    const [place, row = NO_ROW] =
+      this.waypoints.nextHigherPair({ key, modRevision: revision }) ?? [];
+    const isNear = place?.key === key && place.modRevision < modRevision;
+    let version = isNear ? this.rows.read(row, key) : newest;
+    for (let next = version.prev; next !== null && next.modRevision > revision; next = next.prev) {
+      version = next;
+    }
     return version;
   }
 
@@ -158,47 +169,72 @@ export class KeyIndex {
     return 2 + this.rangesAfter(revision).length;
   }
 
-  /** Appends a key during a restore. Keys must be in order, and precede all other changes. */
-  load(version: LiveVersion): void {
-    this.lastKey = null;
-    this.live.append(version);
+  /** Appends the newest row of a key during a load. Keys must be in order. */
+  load(row: Row): void {
+    (this.rows.isLive(row) ? this.live : this.deleted).append(row);
   }
 
-  /** Makes this version the newest of its key. */
-  set(version: Version): void {
+  /** Makes a linked row the newest of its key. */
+  set(row: Row, key: Key): void {
     this.lastKey = null;
-    if (isWaypoint(version)) this.waypoints.set(version, version);
-    if (isLive(version)) {
-      if (this.live.set(version) === null) this.deleted.delete(version.key);
+    this.addWaypoint(row);
+    if (this.rows.isLive(row)) {
+      if (this.live.set(row, key) === NO_ROW) this.deleted.delete(key);
     } else {
-      this.live.delete(version.key);
-      this.deleted.set(version);
+      this.live.delete(key);
+      this.deleted.set(row, key);
     }
+  }
+
+  /** Records a linked row as a waypoint, if it is one. */
+  addWaypoint(row: Row): void {
+    const place = this.waypointOf(row);
+    if (place !== null) this.waypoints.set(place, row);
   }
 
   deleteRange(keys: RangeRemoval, options: DeleteOptions): DeletedRange {
     this.lastKey = null;
     const range = new DeletedRange(options, this.live.cut(keys));
-    this.ranges.unshift(range);
+    this.addRange(range);
     return range;
   }
 
-  /** Frees the versions that a compacted change replaced. Changes must be purged oldest first. */
-  purge(change: Change): void {
-    if (change instanceof DeletedRange) return void this.ranges.pop();
-    if (isWaypoint(change)) this.waypoints.delete(change);
-    change.prev = null;
-    if (!isLive(change) && this.deleted.get(change.key) === change) this.deleted.delete(change.key);
+  /** Records the newest bulk deletion. */
+  addRange(range: DeletedRange): void {
+    this.ranges.unshift(range);
+  }
+
+  /**
+   * Forgets a compacted change. Changes must be purged oldest first. Returns true for a tombstone
+   * that was the newest version of its key, and has now left the index.
+   */
+  purge(change: StoredChange): boolean {
+    if (change instanceof DeletedRange) {
+      this.ranges.pop();
+      return false;
+    }
+    const place = this.waypointOf(change);
+    if (place !== null) this.waypoints.delete(place);
+    if (this.rows.isLive(change)) return false;
+    const key = this.rows.keyOf(change);
+    return this.deleted.rowOf(key) === change && this.deleted.delete(key);
   }
 
   /** Returns a copy-on-write clone, in constant time. */
   clone(): KeyIndex {
-    const copy = new KeyIndex();
+    const copy = new KeyIndex(this.rows);
     copy.live = this.live.clone();
     copy.deleted = this.deleted.clone();
     copy.ranges = [...this.ranges];
     copy.waypoints = this.waypoints.clone();
     return copy;
+  }
+
+  private waypointOf(row: Row): Place | null {
+    const { rows } = this;
+    if (rows.previousOf(row) === NO_ROW || rows.versionOf(row) % WAYPOINT_INTERVAL !== 1)
+      return null;
+    return { key: rows.keyOf(row), modRevision: rows.modRevisionOf(row) };
   }
 
   /** The bulk deletions after `revision`, newest first. */

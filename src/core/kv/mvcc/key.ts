@@ -36,6 +36,18 @@ export function keyAfter(key: Key): Key {
   return `${key}\0` as Key;
 }
 
+/** Binary search: the number of sorted `keys` that are less than `key`. */
+export function lowerBound(keys: readonly Key[], key: Key): number {
+  let from = 0;
+  let to = keys.length;
+  while (from < to) {
+    const middle = (from + to) >>> 1;
+    if ((keys[middle] ?? FIRST_KEY) < key) from = middle + 1;
+    else to = middle;
+  }
+  return from;
+}
+
 /** The exclusive end of the range of keys with this prefix, or null if it is unbounded. */
 export function prefixEnd(prefix: Key): Key | null {
   return endOfPrefix(prefix) as Key | null;

@@ -1,14 +1,22 @@
 /** The multi-version key-value map, which follows etcd's revision rules. */
 import { assert } from "../../../lib/assert.ts";
-import { type Change, DeletedRange, type DeleteOptions, expandChanges } from "./deleted-range.ts";
+import { BulkLoad } from "./bulk-load.ts";
+import {
+  type Change,
+  type DeletedRange,
+  type DeleteOptions,
+  expandChanges,
+} from "./deleted-range.ts";
 import { History, type Measure } from "./history.ts";
-import { FIRST_KEY, type Key } from "./key.ts";
+import type { Key } from "./key.ts";
 import { KeyIndex } from "./key-index.ts";
 import { PrefixBounds } from "./prefix-bounds.ts";
 import type { KeyRange } from "./query.ts";
 import type { IncrementalRead } from "./range.ts";
+import { type IsSending, Reclaimer } from "./reclaimer.ts";
+import type { Row } from "./row-pages.ts";
+import { DERIVED, type NewVersion, Rows } from "./rows.ts";
 import type { Aggregates } from "./tree-node.ts";
-import { ValueStore } from "./value-store.ts";
 import {
   isLive,
   type LeaseId,
@@ -16,8 +24,6 @@ import {
   type CreationMetadata,
   versionBytes,
   type StoredValue,
-  storedKey,
-  tombstoneOf,
   type Version,
 } from "./version.ts";
 import type { RangeRemoval } from "./version-tree.ts";
@@ -58,11 +64,11 @@ export class Keyspace {
    */
   bumpRevision = 0;
 
-  readonly index = new KeyIndex();
-  /** Allocates the stored values that `put` and `load` take. */
-  readonly values = new ValueStore();
+  private readonly rows = new Rows();
+  readonly index = new KeyIndex(this.rows);
   readonly bounds = new PrefixBounds();
-  private readonly history = new History();
+  private readonly history = new History(this.rows);
+  private readonly reclaimer = new Reclaimer(this.rows, this.index, this.history);
   /** The part of the history's total bytes that is compacted. */
   private compactedBytes = 0;
   private compactedWeight = 0;
@@ -146,6 +152,16 @@ export class Keyspace {
     }
   }
 
+  /** Runs an incremental read on a view that is frozen at its first slice. */
+  *frozen<Result>(read: (view: KeyspaceView) => IncrementalRead<Result>): IncrementalRead<Result> {
+    const view = this.freeze();
+    try {
+      return yield* read(view);
+    } finally {
+      this.release(view);
+    }
+  }
+
   /** The live keys of a range, in order. */
   liveIn({ key, end }: KeyRange): LiveVersion[] {
     if (end !== undefined) return [...this.index.liveFrom(key, end)];
@@ -153,27 +169,20 @@ export class Keyspace {
     return live === null ? [] : [live];
   }
 
-  /** Writes a key at `revision`: the current one to extend its transaction, or the next one. */
+  /**
+   * Writes a key at `revision`: the current one to extend its transaction, or the next one. The
+   * value may be stored without a copy, so it must never be modified afterwards.
+   */
   put(key: Key, stored: StoredValue, { revision, lease, origin }: PutOptions): Version {
-    const newest = this.index.newestOf(key);
-    const live = newest !== null && isLive(newest) ? newest : null;
-    const plain: Version = {
-      key: newest?.key ?? storedKey(key), // All versions share one string.
-      stored,
-      version: origin?.version ?? (live?.version ?? 0) + 1,
-      createRevision: origin?.createRevision ?? live?.createRevision ?? revision,
-      modRevision: revision,
-      prev: newest,
-    };
-    // Omit `lease` if unused, because even an undefined field costs memory in every version.
-    const version: Version = lease === undefined ? plain : { ...plain, lease };
-    this.change(version);
-    return version;
+    const { version, createRevision } = origin ?? DERIVED;
+    const row = this.change({ key, stored, version, createRevision, modRevision: revision, lease });
+    return this.rows.read(row, key);
   }
 
   /** Deletes an existing key, at the current or the next revision. */
-  delete(live: LiveVersion, options: DeleteOptions): void {
-    this.change(tombstoneOf(live, options));
+  delete({ key }: LiveVersion, { revision, expired }: DeleteOptions): void {
+    const mark = expired ? true : undefined;
+    this.change({ key, stored: null, ...DERIVED, modRevision: revision, expired: mark });
   }
 
   /** The count and estimated memory of the live keys in a range, without visiting each key. */
@@ -236,29 +245,28 @@ export class Keyspace {
   /**
    * Frees up to `count` compacted changes, and returns how many it freed. It keeps the changes at
    * the compaction revision, for watches that start there, and whatever open views and reads need.
-   * Steps of slab defragmentation count as changes.
+   * Steps of defragmentation count as changes.
    */
-  purge(count: number): number {
+  purge(count: number, isSending: IsSending = () => false): number {
     let before = this.compactRevision;
     for (const view of this.views) before = Math.min(before, view.compactRevision);
     for (const { revision } of this.pins) before = Math.min(before, revision);
     let purged = 0;
-    while (purged < count && this.history.length > 0) {
-      const change = this.history.first();
-      if (change.modRevision >= before) break;
-      if (change instanceof DeletedRange) this.values.releaseLater(change.from(FIRST_KEY));
-      else this.values.releaseBefore(change);
-      this.index.purge(change);
-      this.history.dropFirst();
-      purged++;
+    for (; purged < count && this.history.firstRevision < before; purged++) {
+      this.reclaimer.purgeFirst();
     }
-    return Math.min(count, purged + this.values.tidy(count));
+    return Math.min(count, purged + this.reclaimer.tidy(count, isSending));
+  }
+
+  onLogCompacted(): void {
+    this.rows.slabs.onLogCompacted();
   }
 
   /** Returns a point-in-time view, which stays valid until `release`. */
   freeze(): KeyspaceView {
     const view = new KeyspaceView(this, this.history.from(this.compactRevision));
     this.views.push(view);
+    this.reclaimer.hold(view);
     return view;
   }
 
@@ -266,19 +274,23 @@ export class Keyspace {
     const at = this.views.indexOf(view);
     assert(at >= 0, "the view is not open");
     this.views.splice(at, 1);
+    this.reclaimer.release(view);
     view.open = false;
   }
 
-  /** Loads a key whose last write precedes the retained history. Keys must be loaded in order. */
-  load(version: LiveVersion): void {
-    assert(this.history.length === 0, "keys must be loaded before any change");
-    this.index.load(version);
+  /** Starts to fill an empty keyspace. It must not be used until the load has finished. */
+  startLoad(): BulkLoad {
+    const { rows, index, history, bulkDeleteThreshold } = this;
+    return new BulkLoad({ rows, index, history, bulkDeleteThreshold });
   }
 
-  private change(version: Version): void {
+  private change(version: NewVersion): Row {
     this.advance(version.modRevision);
-    this.index.set(version);
-    this.history.append(version);
+    const row = this.rows.add(version);
+    this.rows.link(row, this.index.newestRowOf(version.key));
+    this.index.set(row, version.key);
+    this.history.append(row);
+    return row;
   }
 
   private advance(revision: number): void {
@@ -306,7 +318,7 @@ export class KeyspaceView {
   readonly compactRevision: number;
   readonly bumpRevision: number;
   open = true;
-  private readonly index: KeyIndex;
+  readonly index: KeyIndex;
   private readonly history: Iterable<Change>;
 
   constructor(keyspace: Keyspace, history: Iterable<Change>) {

@@ -1,6 +1,5 @@
 /** Selects the keys of a range that a query returns, in its order. */
 import { unreachable } from "../../../lib/assert.ts";
-import { valuePrefix } from "../commands/compare.ts";
 import type { Bounds, Order, Query } from "./query.ts";
 import { BTree, compareKeys } from "./tree.ts";
 import {
@@ -21,7 +20,7 @@ export interface RangeResult {
   readonly more: boolean;
 }
 
-/** Like RangeResult, but it references the stored versions instead of copying them. */
+/** Like RangeResult, but it references the stored values instead of making a view of each. */
 export interface Selection extends Omit<RangeResult, "items"> {
   /** These include values even if the query is `keysOnly`. */
   readonly versions: readonly LiveVersion[];
@@ -148,13 +147,8 @@ function compareBy(a: LiveVersion, b: LiveVersion, by: Order["by"]): number {
   }
 }
 
-/** Compares bytewise. Two large values are compared in place, which is faster than copying. */
+/** Compares bytewise. */
 function compareValues(a: StoredValue, b: StoredValue): number {
-  if (typeof a === "string" || typeof b === "string") {
-    const [one, other] = [valuePrefix(a, b.length + 1), valuePrefix(b, a.length + 1)];
-    if (one === other) return 0;
-    return one < other ? -1 : 1;
-  }
   const length = Math.min(a.length, b.length);
   const [one, other] = [storedValueBytes(a), storedValueBytes(b)];
   let at = 0;

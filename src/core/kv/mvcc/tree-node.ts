@@ -1,7 +1,8 @@
 /** The nodes of a VersionTree. Each node stores the totals of its subtree. */
 import { must } from "../../../lib/assert.ts";
-import { FIRST_KEY, type Key } from "./key.ts";
-import { versionBytes, type Version } from "./version.ts";
+import { type Key, lowerBound } from "./key.ts";
+import { NO_ROW, type Row } from "./row-pages.ts";
+import type { Rows } from "./rows.ts";
 
 /** Aggregate statistics of a set of versions. */
 export class Aggregates {
@@ -18,13 +19,15 @@ export class Aggregates {
   newestUpdate = 0;
 
   /** Adds a version to the totals if `by` is 1, or subtracts it if `by` is -1. */
-  change(version: Version, by: 1 | -1): void {
+  change(table: Rows, row: Row, by: 1 | -1): void {
     this.count += by;
-    this.bytes += by * versionBytes(version);
-    if (version.lease !== undefined) this.leased += by;
-    if (by === 1 && version.modRevision > this.newest) this.newest = version.modRevision;
-    if (by === 1 && version.prev !== null && version.modRevision > this.newestUpdate) {
-      this.newestUpdate = version.modRevision;
+    this.bytes += by * table.sizeOf(row);
+    if (table.hasLease(row)) this.leased += by;
+    if (by === -1) return;
+    const revision = table.modRevisionOf(row);
+    if (revision > this.newest) this.newest = revision;
+    if (revision > this.newestUpdate && table.previousOf(row) !== NO_ROW) {
+      this.newestUpdate = revision;
     }
   }
 
@@ -37,90 +40,108 @@ export class Aggregates {
   }
 }
 
-/**
- * A B+ tree node. A leaf holds versions and their keys. An inner node holds children of equal
- * height, separated by `keys`: all keys in child `i - 1` are less than `keys[i]`, and all keys in
- * child `i` are greater or equal. An inner node does not use `keys[0]`.
- */
-export class Node<V extends Version> extends Aggregates {
-  /**
-   * Identifies the tree that may modify this node in place. Any other tree must copy the node
-   * first.
-   */
-  readonly owner: object;
-  readonly keys: Key[];
-  readonly versions: V[];
-  readonly children: Node<V>[];
+/** Identifies the tree that may modify a node in place. Any other tree must copy the node first. */
+export interface Owner {
+  readonly table: Rows;
+}
 
-  constructor(owner: object, parts: Pick<Node<V>, "keys" | "versions" | "children">) {
+/** Shared by the lists that a node does not use. It stays empty. */
+const UNUSED: never[] = [];
+
+/**
+ * A B+ tree node. A leaf holds rows, in the order of their keys. An inner node holds children of
+ * equal height, separated by `keys`: all keys in child `i - 1` are less than `keys[i]`, and all
+ * keys in child `i` are greater or equal. An inner node does not use `keys[0]`.
+ */
+export class Node extends Aggregates {
+  readonly owner: Owner;
+  readonly rows: Row[];
+  readonly keys: Key[];
+  readonly children: Node[];
+
+  constructor(owner: Owner, parts: Partial<Pick<Node, "rows" | "keys" | "children">>) {
     super();
     this.owner = owner;
-    this.keys = parts.keys;
-    this.versions = parts.versions;
-    this.children = parts.children;
+    this.rows = parts.rows ?? UNUSED;
+    this.keys = parts.keys ?? UNUSED;
+    this.children = parts.children ?? UNUSED;
   }
 
   get isLeaf(): boolean {
-    return this.children.length === 0;
+    return this.rows !== UNUSED;
   }
 
-  child(at: number): Node<V> {
+  /** The number of rows or children. */
+  get size(): number {
+    return this.rows.length + this.children.length;
+  }
+
+  child(at: number): Node {
     return must(this.children[at], "the tree node has no such child");
+  }
+
+  row(at: number): Row {
+    return must(this.rows[at], "the leaf has no such row");
+  }
+
+  /** The key of a row, or the separator before a child. */
+  key(at: number): Key {
+    if (this.isLeaf) return this.owner.table.keyOf(this.row(at));
+    return must(this.keys[at], "a child has no separator key");
+  }
+
+  /** Binary search: the number of keys that are less than `end`, or all if `end` is null. */
+  countBefore(end: Key | null): number {
+    if (end === null) return this.size;
+    if (!this.isLeaf) return lowerBound(this.keys, end);
+    const at = this.owner.table.search(this.rows, end);
+    return at < 0 ? ~at : at;
   }
 
   /** The index of the child whose range contains the key. */
   childWith(key: Key): number {
-    const at = lowerBound(this.keys, key);
+    const at = this.countBefore(key);
     return this.keys[at] === key ? at : Math.max(0, at - 1);
   }
 
-  copyFor(owner: object): Node<V> {
-    const { keys, versions, children } = this;
-    const parts = { keys: [...keys], versions: [...versions], children: [...children] };
+  copyFor(owner: Owner): Node {
+    const { rows, keys, children } = this;
+    const parts = this.isLeaf ? { rows: [...rows] } : { keys: [...keys], children: [...children] };
     const copy = new Node(owner, parts);
     copy.changeAll(this, 1);
     return copy;
   }
 
   /** Moves the entries in `[from, to)` to a new node. */
-  moveOut(from: number, to: number): Node<V> {
+  moveOut(from: number, to: number): Node {
+    const { owner, rows, keys, children } = this;
     const count = Math.max(0, to - from);
-    const moved = new Node<V>(this.owner, {
-      keys: this.keys.splice(from, count),
-      versions: this.isLeaf ? this.versions.splice(from, count) : [],
-      children: this.isLeaf ? [] : this.children.splice(from, count),
-    });
-    for (const version of moved.versions) moved.change(version, 1);
+    const moved = this.isLeaf
+      ? new Node(owner, { rows: rows.splice(from, count) })
+      : new Node(owner, { keys: keys.splice(from, count), children: children.splice(from, count) });
+    for (const row of moved.rows) moved.change(owner.table, row, 1);
     for (const child of moved.children) moved.changeAll(child, 1);
     this.changeAll(moved, -1);
     return moved;
   }
 
   /** Appends a child. `bound` is the separator between the previous child and this one. */
-  push(bound: Key, child: Node<V>): void {
+  push(bound: Key, child: Node): void {
     this.keys.push(bound);
     this.children.push(child);
     this.changeAll(child, 1);
   }
-}
 
-export function emptyNode<V extends Version>(owner: object): Node<V> {
-  return new Node<V>(owner, { keys: [], versions: [], children: [] });
-}
-
-/** Binary search: the number of sorted `keys` that are less than `key`. */
-export function lowerBound(keys: readonly Key[], key: Key): number {
-  let from = 0;
-  let to = keys.length;
-  while (from < to) {
-    const middle = (from + to) >>> 1;
-    if ((keys[middle] ?? FIRST_KEY) < key) from = middle + 1;
-    else to = middle;
+  pushRow(row: Row): void {
+    this.rows.push(row);
+    this.change(this.owner.table, row, 1);
   }
-  return from;
 }
 
-/** Returns how many of the node's keys are less than `end`, or all of them if `end` is null. */
-export function countBefore<V extends Version>({ keys }: Node<V>, end: Key | null): number {
-  return end === null ? keys.length : lowerBound(keys, end);
+export function emptyLeaf(owner: Owner): Node {
+  return new Node(owner, { rows: [] });
+}
+
+export function emptyBranch(owner: Owner): Node {
+  return new Node(owner, { keys: [], children: [] });
 }

@@ -6,7 +6,9 @@
 import { must } from "../../../lib/assert.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
 import type { Span } from "./query.ts";
-import { countBefore, emptyNode, type Node, lowerBound, Aggregates } from "./tree-node.ts";
+import { NO_ROW, type Row } from "./row-pages.ts";
+import type { Rows } from "./rows.ts";
+import { Aggregates, emptyBranch, emptyLeaf, type Node, type Owner } from "./tree-node.ts";
 import type { LeaseId, Version } from "./version.ts";
 
 /** A node with more entries is split. */
@@ -20,19 +22,22 @@ export interface RangeRemoval extends Span {
   readonly lease: LeaseId | null;
 }
 
-/** Versions in bytewise key order. Iterators are valid until the next change. */
+/** Rows in bytewise key order, which are read as `V`. Iterators are valid until the next change. */
 export class VersionTree<V extends Version> {
-  private owner = {};
-  private root: Node<V>;
+  private readonly table: Rows;
+  private owner: Owner;
+  private root: Node;
   /**
    * Caches the last search: its key, its result, and its path from the root. A write looks up its
    * key several times, and key comparisons dominate the cost. Any change resets `lastKey` to null.
    */
   private lastKey: Key | null = null;
-  private lastFound: V | null = null;
+  private lastFound = NO_ROW;
   private readonly lastPath: number[] = [];
 
-  constructor(root = emptyNode<V>({})) {
+  constructor(table: Rows, root = emptyLeaf({ table })) {
+    this.table = table;
+    this.owner = { table };
     this.root = root;
   }
 
@@ -42,6 +47,11 @@ export class VersionTree<V extends Version> {
   }
 
   get(key: Key): V | null {
+    const row = this.rowOf(key);
+    return row === NO_ROW ? null : this.read(row, key);
+  }
+
+  rowOf(key: Key): Row {
     if (key === this.lastKey) return this.lastFound;
     let node = this.root;
     let depth = 0;
@@ -50,10 +60,10 @@ export class VersionTree<V extends Version> {
       this.lastPath[depth] = child;
       node = node.child(child);
     }
-    const at = lowerBound(node.keys, key);
-    this.lastPath[depth] = at;
+    const at = this.table.search(node.rows, key);
+    this.lastPath[depth] = at < 0 ? ~at : at;
     this.lastKey = key;
-    this.lastFound = node.keys[at] === key ? (node.versions[at] ?? null) : null;
+    this.lastFound = at < 0 ? NO_ROW : node.row(at);
     return this.lastFound;
   }
 
@@ -68,37 +78,37 @@ export class VersionTree<V extends Version> {
       }
       node = node.child(at);
     }
-    return node.versions[left] ?? null;
+    return left < node.size ? this.read(node.row(left)) : null;
   }
 
-  /** Inserts a version, and returns the one that it replaces. */
-  set(version: V): V | null {
-    const before = this.get(version.key);
+  /** Inserts the row of a key, and returns the one that it replaces. */
+  set(row: Row, key: Key): Row {
+    const before = this.rowOf(key);
     const root = this.ownedRoot();
-    this.setIn(root, version, 0);
-    if (root.keys.length <= ENTRIES_MAX) return before;
-    this.root = emptyNode(this.owner);
+    this.setIn(root, { row, key }, 0);
+    if (root.size <= ENTRIES_MAX) return before;
+    this.root = emptyBranch(this.owner);
     this.root.push(FIRST_KEY, root);
-    this.split(this.root, 0, version.key);
+    this.split(this.root, 0, key);
     return before;
   }
 
   /**
-   * Bulk loading: appends a version whose key is greater than any the tree has held. It compares no
+   * Bulk loading: appends a row whose key is greater than any the tree has held. It compares no
    * keys, and fills every node except the last on each level.
    */
-  append(version: V): void {
+  append(row: Row): void {
     const root = this.ownedRoot();
-    const next = this.appendIn(root, version);
+    const next = this.appendIn(root, row);
     if (next === null) return;
-    this.root = emptyNode(this.owner);
+    this.root = emptyBranch(this.owner);
     this.root.push(FIRST_KEY, root);
-    this.root.push(version.key, next);
+    this.root.push(next.key(0), next);
   }
 
   /** Returns whether the key existed. */
   delete(key: Key): boolean {
-    if (this.get(key) === null) return false;
+    if (this.rowOf(key) === NO_ROW) return false;
     this.deleteIn(this.ownedRoot(), key);
     this.root = collapseRoot(this.root);
     return true;
@@ -113,16 +123,23 @@ export class VersionTree<V extends Version> {
 
   /** Removes the keys, and returns them as a new tree. */
   cut(cut: RangeRemoval): VersionTree<V> {
-    if (this.sumsOf(cut.start, cut.end).count === 0) return new VersionTree<V>();
+    if (this.sumsOf(cut.start, cut.end).count === 0) return new VersionTree(this.table);
     const root = this.ownedRoot();
     const taken = this.cutIn(root, cut);
     this.root = collapseRoot(root);
-    return new VersionTree(collapseRoot(taken));
+    return new VersionTree(this.table, collapseRoot(taken));
   }
 
   /** The versions that have a lease, in key order. */
-  leased(): Generator<V, void> {
-    return leasedBelow(this.root);
+  *leased(): Generator<V, void> {
+    for (const { rows } of leavesBelow(this.root, ({ leased }) => leased > 0)) {
+      for (const row of rows) if (this.table.hasLease(row)) yield this.read(row);
+    }
+  }
+
+  /** Iterates over all rows without reading them, so the caller may free each. */
+  *rows(): Generator<Row, void> {
+    for (const { rows } of leavesBelow(this.root, () => true)) yield* rows;
   }
 
   /**
@@ -130,8 +147,8 @@ export class VersionTree<V extends Version> {
    * `since`. It also yields the other versions in the same leaves, so that each step does little
    * work.
    */
-  updatedIn(span: Span, since: number): Generator<V, void> {
-    return updatedBelow(this.root, span, since);
+  *updatedIn(span: Span, since: number): Generator<V, void> {
+    for (const row of updatedBelow(this.root, span, since)) yield this.read(row);
   }
 
   /** The versions in `[start, end)` that were written after revision `since`, in key order. */
@@ -147,9 +164,8 @@ export class VersionTree<V extends Version> {
         node = node.child(at);
       }
       if (node.newest <= since) continue;
-      for (let at = lowerBound(node.keys, first), to = countBefore(node, end); at < to; at++) {
-        const version = must(node.versions[at], "a leaf key has no version");
-        if (version.modRevision > since) yield version;
+      for (let at = node.countBefore(first), to = node.countBefore(end); at < to; at++) {
+        if (this.table.modRevisionOf(node.row(at)) > since) yield this.read(node.row(at));
       }
     }
   }
@@ -160,15 +176,14 @@ export class VersionTree<V extends Version> {
       let bound: Key | null = null;
       let node = this.root;
       while (!node.isLeaf && node.newest > since) {
-        let at = Math.max(0, countBefore(node, last) - 1);
+        let at = Math.max(0, node.countBefore(last) - 1);
         while (at > 0 && node.child(at).newest <= since) at--;
-        if (at > 0) bound = must(node.keys[at], "a child has no separator key");
+        if (at > 0) bound = node.key(at);
         node = node.child(at);
       }
-      const to = node.newest > since ? countBefore(node, last) : 0;
-      for (let at = to - 1, from = lowerBound(node.keys, start); at >= from; at--) {
-        const version = must(node.versions[at], "a leaf key has no version");
-        if (version.modRevision > since) yield version;
+      const to = node.newest > since ? node.countBefore(last) : 0;
+      for (let at = to - 1, from = node.countBefore(start); at >= from; at--) {
+        if (this.table.modRevisionOf(node.row(at)) > since) yield this.read(node.row(at));
       }
       if (bound === null || bound <= start) return;
       last = bound;
@@ -177,63 +192,65 @@ export class VersionTree<V extends Version> {
 
   /** Returns a copy-on-write clone, in constant time. */
   clone(): VersionTree<V> {
-    this.owner = {};
-    return new VersionTree(this.root);
+    this.owner = { table: this.table };
+    return new VersionTree(this.table, this.root);
+  }
+
+  private read(row: Row, key?: Key): V {
+    return this.table.read(row, key) as V;
+  }
+
+  private emptyLike({ isLeaf }: Node): Node {
+    return isLeaf ? emptyLeaf(this.owner) : emptyBranch(this.owner);
   }
 
   /** Prepares the root for a change. Every change must call this first. */
-  private ownedRoot(): Node<V> {
+  private ownedRoot(): Node {
     this.lastKey = null;
     this.root = this.owned(this.root);
     return this.root;
   }
 
-  private owned(node: Node<V>): Node<V> {
+  private owned(node: Node): Node {
     return node.owner === this.owner ? node : node.copyFor(this.owner);
   }
 
-  private ownedChild(node: Node<V>, at: number): Node<V> {
+  private ownedChild(node: Node, at: number): Node {
     const child = this.owned(node.child(at));
     node.children[at] = child;
     return child;
   }
 
-  /**
-   * Appends below `node`. If that subtree is full, returns a new right sibling with the version.
-   */
-  private appendIn(node: Node<V>, version: V): Node<V> | null {
-    let child: Node<V> | null = null;
-    if (!node.isLeaf) {
-      child = this.appendIn(this.ownedChild(node, node.children.length - 1), version);
-      if (child === null) {
-        node.change(version, 1);
-        return null;
-      }
+  /** Appends below `node`. If that subtree is full, returns a new right sibling with the row. */
+  private appendIn(node: Node, row: Row): Node | null {
+    const isFull = node.size >= ENTRIES_MAX;
+    if (node.isLeaf) {
+      const last = isFull ? emptyLeaf(this.owner) : node;
+      last.pushRow(row);
+      return isFull ? last : null;
     }
-    const last = node.keys.length < ENTRIES_MAX ? node : emptyNode<V>(this.owner);
-    last.keys.push(version.key);
-    if (child === null) last.versions.push(version);
-    else last.children.push(child);
-    last.change(version, 1);
-    return last === node ? null : last;
+    const child = this.appendIn(this.ownedChild(node, node.size - 1), row);
+    if (child === null) {
+      node.change(this.table, row, 1);
+      return null;
+    }
+    const last = isFull ? emptyBranch(this.owner) : node;
+    last.push(child.key(0), child);
+    return isFull ? last : null;
   }
 
-  /** Follows the path of the last search, which was for the key of `version`. */
-  private setIn(node: Node<V>, version: V, depth: number): void {
+  /** Follows the path of the last search, which was for the key of `entry`. */
+  private setIn(node: Node, entry: { row: Row; key: Key }, depth: number): void {
     const at = must(this.lastPath[depth], "the search path is incomplete");
     const before = this.lastFound;
     if (!node.isLeaf) {
       const child = this.ownedChild(node, at);
-      this.setIn(child, version, depth + 1);
-      if (child.keys.length > ENTRIES_MAX) this.split(node, at, version.key);
-    } else if (before === null) {
-      node.keys.splice(at, 0, version.key);
-      node.versions.splice(at, 0, version);
-    } else {
-      node.versions[at] = version;
-    }
-    node.change(version, 1);
-    if (before !== null) node.change(before, -1);
+      this.setIn(child, entry, depth + 1);
+      if (child.size > ENTRIES_MAX) this.split(node, at, entry.key);
+    } else if (before === NO_ROW) node.rows.splice(at, 0, entry.row);
+    else node.rows[at] = entry.row;
+    node.change(this.table, entry.row, 1);
+    if (before !== NO_ROW) node.change(this.table, before, -1);
   }
 
   /**
@@ -241,39 +258,38 @@ export class VersionTree<V extends Version> {
    * so that sequential inserts leave full nodes. The new node then merges with a small right
    * sibling.
    */
-  private split(node: Node<V>, at: number, key: Key): void {
+  private split(node: Node, at: number, key: Key): void {
     const child = node.child(at);
-    const { length } = child.keys;
-    const place = Math.min(lowerBound(child.keys, key), length - 1);
+    const length = child.size;
+    const place = Math.min(child.countBefore(key), length - 1);
     const isNearEnd = place >= length - ENTRIES_FEW / 2;
     const right = child.moveOut(isNearEnd ? place : length >>> 1, length);
     // The first child's unused separator may exceed its keys, so reset it to keep `keys` sorted.
     if (at === 0) node.keys[0] = FIRST_KEY;
-    node.keys.splice(at + 1, 0, must(right.keys[0], "a split produced an empty node"));
+    node.keys.splice(at + 1, 0, right.key(0));
     node.children.splice(at + 1, 0, right);
     const next = node.children[at + 2];
-    if (isNearEnd && next && next.keys.length < ENTRIES_MAX / 2) this.join(node, at + 1);
+    if (isNearEnd && next && next.size < ENTRIES_MAX / 2) this.join(node, at + 1);
   }
 
-  private deleteIn(node: Node<V>, key: Key): V {
-    let gone: V;
+  private deleteIn(node: Node, key: Key): Row {
+    let gone: Row;
     if (node.isLeaf) {
-      const at = lowerBound(node.keys, key);
-      gone = must(node.versions[at], "the key is missing");
-      node.keys.splice(at, 1);
-      node.versions.splice(at, 1);
+      const at = node.countBefore(key);
+      gone = node.row(at);
+      node.rows.splice(at, 1);
     } else {
       const at = node.childWith(key);
       gone = this.deleteIn(this.ownedChild(node, at), key);
       this.tidy(node, at);
     }
-    node.change(gone, -1);
+    node.change(this.table, gone, -1);
     return gone;
   }
 
   /** Removes an empty child, or merges a small one into a neighbor that has room. */
-  private tidy(node: Node<V>, at: number): void {
-    const { length } = node.child(at).keys;
+  private tidy(node: Node, at: number): void {
+    const length = node.child(at).size;
     if (length === 0) {
       node.keys.splice(at, 1);
       node.children.splice(at, 1);
@@ -283,17 +299,17 @@ export class VersionTree<V extends Version> {
   }
 
   /** Merges a child with its right sibling, if both exist and fit into one node. */
-  private join(node: Node<V>, at: number): boolean {
+  private join(node: Node, at: number): boolean {
     const right = node.children[at + 1];
     if (at < 0 || right === undefined) return false;
-    if (node.child(at).keys.length + right.keys.length > ENTRIES_MAX) return false;
+    if (node.child(at).size + right.size > ENTRIES_MAX) return false;
     const joined = this.ownedChild(node, at);
     const seam = joined.children.length;
-    const [first, ...others] = right.keys;
-    const bound = right.isLeaf ? first : node.keys[at + 1];
-    joined.keys.push(must(bound, "a child has no separator key"), ...others);
-    joined.versions.push(...right.versions);
-    joined.children.push(...right.children);
+    if (right.isLeaf) joined.rows.push(...right.rows);
+    else {
+      joined.keys.push(node.key(at + 1), ...right.keys.slice(1));
+      joined.children.push(...right.children);
+    }
     joined.changeAll(right, 1);
     node.keys.splice(at + 1, 1);
     node.children.splice(at + 1, 1);
@@ -306,23 +322,23 @@ export class VersionTree<V extends Version> {
    * Cuts the keys out of a subtree, and returns them as a node of the same height. Unless it
    * filters by lease, it visits only the nodes at the two ends of the range.
    */
-  private cutIn(node: Node<V>, cut: RangeRemoval): Node<V> {
+  private cutIn(node: Node, cut: RangeRemoval): Node {
     const { start, end, lease } = cut;
     if (node.isLeaf) {
-      const [from, to] = [lowerBound(node.keys, start), countBefore(node, end)];
+      const [from, to] = [node.countBefore(start), node.countBefore(end)];
       return lease === null ? node.moveOut(from, to) : this.cutLeaf(node, { from, to, lease });
     }
-    const taken = emptyNode<V>(this.owner);
+    const taken = emptyBranch(this.owner);
     const first = node.childWith(start);
-    const last = Math.max(first, countBefore(node, end) - 1);
+    const last = Math.max(first, node.countBefore(end) - 1);
     for (let at = first; at <= last; at++) {
       let part = node.child(at);
       if (lease !== null && part.leased === 0) continue;
-      if (lease === null && at > first && at < last) node.children[at] = emptyNode(this.owner);
+      if (lease === null && at > first && at < last) node.children[at] = this.emptyLike(part);
       else part = this.cutIn(this.ownedChild(node, at), cut);
       if (part.count === 0) continue;
       node.changeAll(part, -1);
-      taken.push(must(node.keys[at], "a child has no separator key"), part);
+      taken.push(node.key(at), part);
       this.join(taken, taken.children.length - 2);
     }
     for (let at = last; at >= first; at--) this.tidy(node, at);
@@ -331,66 +347,56 @@ export class VersionTree<V extends Version> {
 
   /** Removes the entries in `[from, to)` that belong to the lease. */
   private cutLeaf(
-    leaf: Node<V>,
+    leaf: Node,
     { from, to, lease }: { from: number; to: number; lease: LeaseId },
-  ): Node<V> {
-    const taken = emptyNode<V>(this.owner);
+  ): Node {
+    const taken = emptyLeaf(this.owner);
     let kept = 0;
-    for (const [at, version] of leaf.versions.entries()) {
-      if (at >= from && at < to && version.lease === lease) {
-        taken.keys.push(version.key);
-        taken.versions.push(version);
-        taken.change(version, 1);
-      } else {
-        leaf.keys[kept] = version.key;
-        leaf.versions[kept++] = version;
-      }
+    for (const [at, row] of leaf.rows.entries()) {
+      if (at >= from && at < to && this.table.leaseOf(row) === lease) taken.pushRow(row);
+      else leaf.rows[kept++] = row;
     }
-    leaf.keys.length = kept;
-    leaf.versions.length = kept;
+    leaf.rows.length = kept;
     leaf.changeAll(taken, -1);
     return taken;
   }
 }
 
-/** Skips root nodes that have only one child. */
-function collapseRoot<V extends Version>(root: Node<V>): Node<V> {
+/** Skips root nodes that have only one child. An empty root becomes a leaf. */
+function collapseRoot(root: Node): Node {
   let node = root;
   while (node.children.length === 1) node = node.child(0);
-  return node;
+  return node.size === 0 ? emptyLeaf(node.owner) : node;
 }
 
 /** Descends only along the two bounds. Every subtree between them adds its own totals. */
-function addUp<V extends Version>(node: Node<V>, { start, end }: Span, sums: Aggregates): void {
+function addUp(node: Node, { start, end }: Span, sums: Aggregates): void {
   if (start === FIRST_KEY && end === null) return sums.changeAll(node, 1);
   if (node.isLeaf) {
-    const to = countBefore(node, end);
-    for (let at = lowerBound(node.keys, start); at < to; at++) {
-      sums.change(must(node.versions[at], "a leaf key has no version"), 1);
+    const to = node.countBefore(end);
+    for (let at = node.countBefore(start); at < to; at++) {
+      sums.change(node.owner.table, node.row(at), 1);
     }
     return;
   }
   const first = node.childWith(start);
-  const last = Math.max(first, countBefore(node, end) - 1);
+  const last = Math.max(first, node.countBefore(end) - 1);
   addUp(node.child(first), { start, end: first === last ? end : null }, sums);
   for (let at = first + 1; at < last; at++) sums.changeAll(node.child(at), 1);
   if (first < last) addUp(node.child(last), { start: FIRST_KEY, end }, sums);
 }
 
-function* leasedBelow<V extends Version>(node: Node<V>): Generator<V, void> {
-  if (node.leased === 0) return;
-  for (const child of node.children) yield* leasedBelow(child);
-  for (const version of node.versions) if (version.lease !== undefined) yield version;
+/** The leaves in key order, without the subtrees for which `isWanted` is false. */
+function* leavesBelow(node: Node, isWanted: (node: Node) => boolean): Generator<Node, void> {
+  if (!isWanted(node)) return;
+  if (node.isLeaf) yield node;
+  for (const child of node.children) yield* leavesBelow(child, isWanted);
 }
 
-function* updatedBelow<V extends Version>(
-  node: Node<V>,
-  span: Span,
-  since: number,
-): Generator<V, void> {
+function* updatedBelow(node: Node, span: Span, since: number): Generator<Row, void> {
   if (node.newestUpdate <= since) return;
-  const to = countBefore(node, span.end);
-  if (node.isLeaf) return yield* node.versions.slice(lowerBound(node.keys, span.start), to);
+  const to = node.countBefore(span.end);
+  if (node.isLeaf) return yield* node.rows.slice(node.countBefore(span.start), to);
   const first = node.childWith(span.start);
   for (const child of node.children.slice(first, Math.max(first + 1, to))) {
     yield* updatedBelow(child, span, since);

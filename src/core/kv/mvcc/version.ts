@@ -1,5 +1,5 @@
 /** The stored versions of keys, and the form in which reads return them. */
-import { byteStringToBytes, copyOfString, type Uint64 } from "../../../lib/bytes.ts";
+import type { Uint64 } from "../../../lib/bytes.ts";
 import type { Key } from "./key.ts";
 import { FIXED_RULES } from "../rules.ts";
 import type { SlabValue } from "./slab.ts";
@@ -28,44 +28,32 @@ export interface KeyValue extends Metadata {
   readonly value: Uint8Array;
 }
 
-/**
- * A value in memory. A keyspace stores short values as byte strings, and others in slabs (see
- * value-store.ts). Plain arrays occur only in versions outside a keyspace.
- */
-export type StoredValue = string | SlabValue | Uint8Array;
+/** A value in memory. Plain arrays occur only in versions outside a keyspace. */
+export type StoredValue = SlabValue | Uint8Array;
 
 /**
- * The state of a key at `modRevision`. It is immutable, except that a purge sets `prev` to null.
- * Never follow `prev` below the compaction revision, where the result depends on purge progress.
+ * The state of a key at `modRevision`. A keyspace returns a new copy for each read: see rows.ts.
+ * The copy is immutable, except that a purge sets `prev` to null. Never follow `prev` below the
+ * compaction revision, where the result depends on purge progress.
  */
 export interface Version extends Metadata {
   readonly key: Key;
   /** Null for a tombstone, whose version and createRevision are 0. */
   readonly stored: StoredValue | null;
   /** Set on a tombstone if the key was deleted because its lease expired. */
-  readonly expired?: true;
+  readonly expired?: true | undefined;
   /** The version before this one. */
-  prev: Version | null;
+  readonly prev: Version | null;
 }
 
 /** A version that holds a value. */
 export type LiveVersion = Version & { readonly stored: StoredValue };
 
 /**
- * The approximate overhead of a version besides key and value: objects, tree and history. A million
- * 23-byte keys with 32-byte values count as 183 bytes each. Their measured heap use is 207 to 215
- * bytes while in the history, and 186 to 194 after a purge.
+ * What a version counts besides its key and value. Its row, its place in the index and its place in
+ * the history take about 110 bytes.
  */
 export const VERSION_BYTES = FIXED_RULES.versionBytes;
-
-/**
- * Copies a new key for storage. A string that was used in a Set or Map, as transactions do with
- * keys, stays in a V8 table for life. The garbage collector scans that table during a pause, which
- * takes 45 ms with a million keys.
- */
-export function storedKey(key: Key): Key {
-  return copyOfString(key) as Key;
-}
 
 export function isLive(version: Version): version is LiveVersion {
   return version.stored !== null;
@@ -95,10 +83,7 @@ export function tombstoneOf(
   return expired ? { ...plain, expired: true } : plain;
 }
 
-/**
- * The estimated memory of a version, identical on every node. A tombstone shares its key with the
- * deleted version.
- */
+/** The estimated memory of a version, identical on every node. A tombstone's key is not counted. */
 export function versionBytes({ key, stored }: Version): number {
   return VERSION_BYTES + (stored === null ? 0 : key.length + stored.length);
 }
@@ -115,7 +100,6 @@ export function valueOf({ stored }: LiveVersion): Uint8Array {
 
 /** Returns the bytes of a value. They may be a view of a slab, and must not be modified. */
 export function storedValueBytes(stored: StoredValue): Uint8Array {
-  if (typeof stored === "string") return byteStringToBytes(stored);
   return stored instanceof Uint8Array ? stored : stored.bytes;
 }
 

@@ -1,4 +1,5 @@
 /** Builds a new state from the chunks of a snapshot, without touching the current state. */
+import { assert } from "../../../lib/assert.ts";
 import {
   ByteReader,
   byteStringToBytes,
@@ -9,7 +10,6 @@ import { type RaisedAlarm, raisedAlarmCodec } from "../alarms.ts";
 import { loadRecord, recordCodec } from "../auth/codec.ts";
 import { Users } from "../auth/users.ts";
 import { decodeQuota, type Quota } from "../commands/command.ts";
-import { DeletionRun } from "../mvcc/deletion-run.ts";
 import { decodeDigest } from "../digest.ts";
 import { decodeEndedTtl } from "../ended-ttls.ts";
 import {
@@ -20,6 +20,8 @@ import {
 } from "../format.ts";
 import { type Key, VALUE_BYTES_MAX } from "../mvcc/key.ts";
 import { Keyspace } from "../mvcc/keyspace.ts";
+import { type IncrementalRead, runToCompletion, SliceBudget } from "../mvcc/range.ts";
+import { DERIVED } from "../mvcc/rows.ts";
 import { RevisionTimes, type StoredAs } from "../mvcc/revision-times.ts";
 import { LeasedKeys, Leases } from "../leases.ts";
 import { decodeKey as readKey } from "../mvcc/query.ts";
@@ -57,19 +59,25 @@ import {
   USERS,
 } from "./writer.ts";
 import { isIdempotencyKey } from "../commands/validate.ts";
-import type { LeaseId, CreationMetadata, StoredValue } from "../mvcc/version.ts";
+import type { LeaseId, CreationMetadata } from "../mvcc/version.ts";
+
+/** A full chunk of small records is one slice of work. */
+const STEP_BYTES = 8;
 
 interface Header extends StateFields {
   readonly revision: number;
   readonly compactRevision: number;
 }
 
-/** Decodes a snapshot chunk by chunk. Any invalid chunk throws MalformedError. */
+/** Decodes a snapshot chunk by chunk. An invalid snapshot throws MalformedError. */
 export class SnapshotReader {
   private readonly done: (state: ReplicatedState, fields: StateFields) => void;
   private readonly bulkDeleteThreshold: number | undefined;
   private keyspace = new Keyspace();
-  private deletions = new DeletionRun(this.keyspace);
+  private load = this.keyspace.startLoad();
+  /** The chunks after the changes. They are checked against the index, so they wait for it. */
+  private readonly later: Uint8Array[] = [];
+  private readonly rest = this.readRest();
   /** The revision of the last change read. */
   private revision = 0;
   /** Null until the header has been read. */
@@ -95,6 +103,7 @@ export class SnapshotReader {
   /** How many keys have a lease that has not been read yet. */
   private waiting = 0;
   private lastKey = "" as Key;
+  private isComplete = false;
 
   /** `commit` calls `done` with the complete state. See Keyspace for the threshold. */
   constructor(
@@ -106,10 +115,39 @@ export class SnapshotReader {
   }
 
   /**
-   * Reads the next chunk, which must have its original boundaries and must never be modified
-   * afterwards. Throws MalformedError if it is invalid, after which the reader is unusable.
+   * Takes the next chunk, which must have its original boundaries and must never be modified
+   * afterwards. The reader is unusable after a MalformedError from this or another method.
    */
   feed(chunk: Uint8Array): void {
+    const [kind = 0] = chunk;
+    const isLater = this.later.length > 0 || (kind > CHANGES && kind !== PART);
+    if (isLater && this.header !== null) this.later.push(chunk);
+    else this.readChunk(chunk);
+  }
+
+  /** After the last chunk, does a slice of the remaining work. Returns true if all is done. */
+  finishSlice(): boolean {
+    return this.rest.next().done === true;
+  }
+
+  private *readRest(): IncrementalRead<void> {
+    yield* this.load.finish((lease, key) => {
+      this.leased.add(lease, key);
+      this.waiting++;
+    });
+    this.keyspace.skipTo(this.revision);
+    const budget = new SliceBudget();
+    for (const chunk of this.later) {
+      this.readChunk(chunk);
+      if (budget.spend(chunk.length / STEP_BYTES)) yield;
+    }
+    if (this.stage !== END) throw new MalformedError("the snapshot is cut off");
+    if (this.waiting > 0) throw new MalformedError("a key whose lease is not there");
+    this.later.length = 0;
+    this.isComplete = true;
+  }
+
+  private readChunk(chunk: Uint8Array): void {
     const source = new ByteReader(chunk);
     const kind = source.u8();
     if (!mayFollow(kind, this.stage)) {
@@ -124,13 +162,13 @@ export class SnapshotReader {
     if (this.parts.length > 0) throw new MalformedError("parts of no value");
   }
 
-  /** Passes the restored state to `done`. Throws MalformedError if the snapshot is incomplete. */
+  /** Does any remaining work, and passes the restored state to `done`. */
   commit(): void {
+    runToCompletion(this.rest);
     const { header, keyspace, leases, responses, users, quota, clusterIds, alarms } = this;
-    if (header === null || this.stage !== END) throw new MalformedError("the snapshot is cut off");
+    assert(header !== null && this.isComplete, "the snapshot was refused");
     if (header.compactRevision > 0) keyspace.compact(header.compactRevision);
     keyspace.compactedBefore = header.compactRevision;
-    if (this.waiting > 0) throw new MalformedError("a key whose lease is not there");
     const { commandFormat: format, times } = this;
     const limits = { quota, prefixQuotas: new PrefixQuotas(this.prefixQuotas), alarms };
     const state = { keyspace, leases, responses, users, format, clusterIds, times, ...limits };
@@ -189,7 +227,7 @@ export class SnapshotReader {
     this.header = { revision, compactRevision, time, nextLease, commands, hash };
     const begin = revisionBefore({ compactRevision, bumpRevision });
     this.keyspace = new Keyspace(begin, this.bulkDeleteThreshold);
-    this.deletions = new DeletionRun(this.keyspace);
+    this.load = this.keyspace.startLoad();
     this.revision = begin;
     this.keyspace.bumpRevision = bumpRevision;
     this.leases = new Leases(nextLease, this.leased);
@@ -207,9 +245,7 @@ export class SnapshotReader {
       throw new MalformedError("a key with impossible revisions");
     }
     const stored = this.readValue(source);
-    const known = { key, stored, version, createRevision, modRevision, prev: null };
-    this.keyspace.load(lease === 0 ? known : { ...known, lease });
-    if (lease !== 0) this.attach(key, { to: lease, from: 0 });
+    this.load.addBase({ key, stored, version, createRevision, modRevision, lease });
     this.lastKey = key;
     this.bases++;
   }
@@ -223,21 +259,19 @@ export class SnapshotReader {
     if (!isNext && this.changes === 0) throw new MalformedError("a change without a revision");
     if (isNext && (op & AFTER_GAP) !== 0) this.skip(source.varint());
     if (isNext) this.revision++;
-    const { revision } = this;
+    const { revision: modRevision } = this;
     const isMarked = (op & LEASED_OR_EXPIRED) !== 0;
     const key = readKey(source);
     if ((op & DELETE) === 0) {
-      this.deletions.finish();
-      const origin = (op & OWN_ORIGIN) === 0 ? undefined : readOrigin(source, revision);
+      const isOwn = (op & OWN_ORIGIN) !== 0;
+      const { version, createRevision } = isOwn ? readOrigin(source, modRevision) : DERIVED;
       const lease = isMarked ? source.varint64() : undefined;
       if (lease === 0) throw new MalformedError("a lease that is none");
-      const before = this.keyspace.get(key)?.lease ?? 0;
-      const version = this.keyspace.put(key, this.readValue(source), { revision, lease, origin });
-      this.attach(version.key, { to: lease ?? 0, from: before });
+      const stored = this.readValue(source);
+      this.load.addChange({ key, stored, version, createRevision, modRevision, lease });
     } else {
-      const live = this.deletions.add(key, { revision, expired: isMarked });
-      if (live === null) throw new MalformedError("a delete of a key that is not there");
-      this.attach(key, { to: 0, from: live.lease ?? 0 });
+      const expired = isMarked ? true : undefined;
+      this.load.addChange({ key, stored: null, ...DERIVED, modRevision, expired });
     }
     this.changes++;
   }
@@ -250,20 +284,6 @@ export class SnapshotReader {
     this.revision += revisions;
     if (this.revision >= (this.header?.revision ?? 0))
       throw new MalformedError("a gap is too long");
-    this.deletions.finish();
-    this.keyspace.skipTo(this.revision);
-  }
-
-  /** Moves a key from one lease to another. An id of 0 means no lease. */
-  private attach(key: Key, { from, to }: { from: LeaseId; to: LeaseId }): void {
-    if (from > 0) {
-      this.leased.delete(from, key);
-      this.waiting--;
-    }
-    if (to > 0) {
-      this.leased.add(to, key);
-      this.waiting++;
-    }
   }
 
   private readLease(source: ByteReader): void {
@@ -292,7 +312,6 @@ export class SnapshotReader {
   }
 
   private readEnd(source: ByteReader): void {
-    this.deletions.finish();
     if (this.mayHaveImports) this.keyspace.skipTo(this.header?.revision ?? 0);
     const { bases, changes, leases, responses, userRecords } = this;
     const counts = [bases, changes, leases.size, responses.size];
@@ -310,11 +329,10 @@ export class SnapshotReader {
     this.parts.push(part);
   }
 
-  private readValue(source: ByteReader): StoredValue {
+  private readValue(source: ByteReader): Uint8Array {
     const length = source.varint();
     if (length > VALUE_BYTES_MAX) throw new MalformedError("the value is too large");
-    const { values } = this.keyspace;
-    if (length <= INLINE_BYTES_MAX) return values.keep(source.bytes(length));
+    if (length <= INLINE_BYTES_MAX) return source.bytes(length);
     const value = new Uint8Array(length);
     let at = 0;
     for (const part of this.parts) {
@@ -324,7 +342,7 @@ export class SnapshotReader {
     }
     if (at < length) throw new MalformedError("the parts do not fill their value");
     this.parts = [];
-    return values.keep(value);
+    return value;
   }
 }
 

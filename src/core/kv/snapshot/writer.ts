@@ -320,6 +320,5 @@ function encodeChange(out: ByteWriter, change: Version, step: number): void {
 
 function encodeValue(out: ByteWriter, stored: StoredValue): void {
   if (stored.length > INLINE_BYTES_MAX) out.varint(stored.length);
-  else if (typeof stored === "string") out.sizedString(stored);
   else out.sized(storedValueBytes(stored));
 }

@@ -2,6 +2,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError, must } from "../../../../src/lib/assert.ts";
+import { byteString } from "../../../../src/lib/bytes.ts";
 import { Digest } from "../../../../src/core/kv/digest.ts";
 import { Keyspace } from "../../../../src/core/kv/mvcc/keyspace.ts";
 import { Leases } from "../../../../src/core/kv/leases.ts";
@@ -22,7 +23,7 @@ function transact(keyspace: Keyspace, model: Model, ops: readonly Op[]): void {
   const made: { key: string; value: string | null }[] = [];
   for (const [name, value] of ops) {
     const live = keyspace.get(key(name));
-    if (value !== null) keyspace.put(key(name), value, { revision, lease: undefined });
+    if (value !== null) keyspace.put(key(name), Buffer.from(value), { revision });
     else if (live !== null) keyspace.delete(live, { revision, expired: false });
     else continue;
     made.push({ key: name, value });
@@ -40,7 +41,7 @@ function allAt(keyspace: Keyspace, revision: number): unknown[] {
 function changesOf(keyspace: Keyspace): unknown[] {
   const view = keyspace.freeze();
   const changes = [...view.changes()].map(({ key: name, stored, modRevision }: Version) => {
-    return { revision: modRevision, key: name, value: stored };
+    return { revision: modRevision, key: name, value: stored && byteString(stored.bytes) };
   });
   keyspace.release(view);
   return changes;
@@ -132,7 +133,7 @@ describe("purging compacted history", () => {
     expect(keyspace.purge(100)).toBe(0);
     keyspace.compact(6);
     expect([keyspace.purge(3), keyspace.purge(3), keyspace.purge(3)]).toEqual([3, 1, 0]);
-    expect(keyspace["history"].length).toBe(2);
+    expect(keyspace["history"]["count"]).toBe(2);
   });
 
   test("keeps the history that open views need", () => {

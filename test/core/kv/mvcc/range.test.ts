@@ -275,12 +275,12 @@ describe("a read that spans several event loop turns", () => {
     (end) => {
       const keyspace = new Keyspace();
       const next = () => ({ revision: keyspace.revision + 1, lease: undefined });
-      for (const name of names) keyspace.put(key(name), "", next());
+      for (const name of names) keyspace.put(key(name), new Uint8Array(), next());
       const { revision } = keyspace;
       const counting = countRange(keyspace.index, pageQuery({ since: 1 }), revision);
       const reading = keyspace.pinned(revision, counting);
       expect(reading.next().done).toBe(false);
-      for (let i = 0; i < 100; i++) keyspace.put(key("k"), "", next());
+      for (let i = 0; i < 100; i++) keyspace.put(key("k"), new Uint8Array(), next());
       keyspace.compact(keyspace.revision);
       const purged = keyspace.purge(1e9);
       expect(keyspace.purge(1e9)).toBe(0);

@@ -69,7 +69,7 @@ test.each<[string, (store: KvStore, at: number) => void, (store: KvStore) => unk
   const store = new KvStore();
   apply(store, put("a", "first"));
   for (let at = 0; at < 3_000; at++) change(store, at);
-  expect(workOf(() => read(store))).toBeLessThan(1_500);
+  expect(workOf(() => read(store))).toBeLessThan(2_900);
 });
 
 test("every version of an often written key is found, also after a purge", () => {

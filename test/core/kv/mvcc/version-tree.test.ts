@@ -4,6 +4,8 @@ import { expect, test } from "vitest";
 import { must } from "../../../../src/lib/assert.ts";
 import { Prng } from "../../../support/prng.ts";
 import type { Key } from "../../../../src/core/kv/mvcc/key.ts";
+import { NO_ROW } from "../../../../src/core/kv/mvcc/row-pages.ts";
+import { Rows } from "../../../../src/core/kv/mvcc/rows.ts";
 import type { Node } from "../../../../src/core/kv/mvcc/tree-node.ts";
 import { type LiveVersion, versionBytes } from "../../../../src/core/kv/mvcc/version.ts";
 import { VersionTree } from "../../../../src/core/kv/mvcc/version-tree.ts";
@@ -12,7 +14,7 @@ import { key } from "../fixtures.ts";
 
 function versionOf(name: number, revision: number): LiveVersion {
   const about = { version: 1, createRevision: revision, modRevision: revision, prev: null };
-  const plain = { key: nameOf(name), stored: "x".repeat(revision % 7), ...about };
+  const plain = { key: nameOf(name), stored: new Uint8Array(revision % 7), ...about };
   return revision % 3 === 0 ? { ...plain, lease: 1 + (revision % 2) } : plain;
 }
 
@@ -20,18 +22,26 @@ function nameOf(name: number): Key {
   return key(String(name).padStart(4, "0"));
 }
 
+const table = new Rows();
+
+/** Tells versions apart, and is faster than deep equality. */
+const idOf = (each) =>
+  each && `${each.key} ${each.modRevision} ${each.lease} ${each.stored.length}`;
+
 /** A tree and a reference map with the same contents. */
 class Pair {
   readonly tree: VersionTree<LiveVersion>;
   readonly map: Map<Key, LiveVersion>;
 
-  constructor(tree = new VersionTree<LiveVersion>(), map = new Map<Key, LiveVersion>()) {
+  constructor(tree = new VersionTree<LiveVersion>(table), map = new Map<Key, LiveVersion>()) {
     this.tree = tree;
     this.map = map;
   }
 
   set(version: LiveVersion): void {
-    expect(this.tree.set(version)).toBe(this.map.get(version.key) ?? null);
+    const before = this.tree.set(table.add(version), version.key);
+    const replaced = before === NO_ROW ? null : table.read(before);
+    expect(idOf(replaced)).toBe(idOf(this.map.get(version.key) ?? null));
     this.map.set(version.key, version);
   }
 
@@ -66,7 +76,11 @@ class Pair {
     expectSame(this.tree.from(key("")), all);
     expectSame(this.tree.from(start), this.between(start, null));
     expectSame(this.tree.before(end), this.between(key(""), end).reverse());
-    expect(this.tree.get(start)).toBe(this.map.get(start) ?? null);
+    expect(idOf(this.tree.get(start))).toBe(idOf(this.map.get(start) ?? null));
+    expectSame(
+      [...this.tree.rows()].map((row) => table.read(row)),
+      all,
+    );
     const inside = this.between(start, end);
     expect(this.tree.sumsOf(start, end)).toMatchObject(sumsOf(inside));
     const since = inside[inside.length >>> 1]?.modRevision ?? 0;
@@ -81,18 +95,19 @@ class Pair {
   }
 }
 
-/** Compares by identity, which is faster than deep equality. */
 function expectSame(found: Iterable<LiveVersion>, wanted: readonly LiveVersion[]): void {
   const all = [...found];
   expect(all.length).toBe(wanted.length);
-  expect(all.every((version, at) => version === wanted[at])).toBe(true);
+  expect(all.every((version, at) => idOf(version) === idOf(wanted[at]))).toBe(true);
 }
 
 /** Checks the B+ tree invariants: node sizes, key order, separators, totals and equal depth. */
 function expectSound(tree: VersionTree<LiveVersion>): void {
   const heights = new Set<number>();
-  const look = (node: Node<LiveVersion>, height: number, from: Key, to: Key | null): void => {
-    const { keys, children, versions } = node;
+  const look = (node: Node, height: number, from: Key, to: Key | null): void => {
+    const { children } = node;
+    const versions = node.rows.map((row) => table.read(row));
+    const keys = node.isLeaf ? versions.map((version) => version.key) : node.keys;
     const isRoot = height === 0;
     const bounds = node.isLeaf ? keys : keys.slice(1);
     const wrong = [
@@ -102,7 +117,7 @@ function expectSound(tree: VersionTree<LiveVersion>): void {
         ? "order"
         : null,
       bounds.some((bound) => bound < from || (to !== null && bound >= to)) ? "bound" : null,
-      versions.some((version, at) => version.key !== keys[at]) ? "key" : null,
+      (node.isLeaf ? [...node.keys, ...children] : versions).length > 0 ? "unused list" : null,
     ].filter((each) => each !== null);
     expect(wrong).toEqual([]);
     const all = [...children, ...versions.map((version) => sumsOf([version]))];
@@ -119,7 +134,7 @@ function expectSound(tree: VersionTree<LiveVersion>): void {
   expect(heights.size).toBe(1);
 }
 
-function leavesOf(node: Node<LiveVersion>): number {
+function leavesOf(node: Node): number {
   return node.isLeaf ? 1 : node.children.reduce((sum, child) => sum + leavesOf(child), 0);
 }
 
@@ -138,7 +153,7 @@ test("smaller keys can be inserted after the first keys were deleted", () => {
   for (let name = 500; name < 700; name++) pair.delete(nameOf(name));
   pair.cut(nameOf(700), nameOf(800));
   for (let name = 499; name >= 0; name--) pair.set(versionOf(name, ++revision));
-  for (const [name, version] of pair.map) expect(pair.tree.get(name)).toBe(version);
+  for (const [name, version] of pair.map) expect(idOf(pair.tree.get(name))).toBe(idOf(version));
   pair.expectEqual(nameOf(20), nameOf(600));
 });
 
@@ -148,7 +163,7 @@ test.each([1, 32, 33, 1_025, 2_000])(
     const pair = new Pair();
     for (let name = 0; name < count; name++) {
       const version = versionOf(2 * name, (name * 7) % 100);
-      pair.tree.append(version);
+      pair.tree.append(table.add(version));
       pair.map.set(version.key, version);
     }
     pair.expectEqual(nameOf(20), nameOf(2_100));

@@ -330,9 +330,10 @@ describe("invalid snapshots", () => {
     ["value parts that belong to no value", [[...header], [PART, 1], [CHANGES, 2, 1, 0x6b, 1, 1]]],
     ["too many value parts", [[...header], ...Array.from({ length: PARTS_MAX + 1 }, () => [PART])]],
   ])("the snapshot reader rejects %s", (_, pieces) => {
-    const reader = new KvStore().restorer();
-    const bytes = pieces.map((piece) => new Uint8Array(piece));
-    expect(isMalformed(() => bytes.forEach((chunk) => reader.feed(chunk)))).toBe(true);
+    const load = () => restored(pieces.map((piece) => new Uint8Array(piece)));
+    expect(isMalformed(load)).toBe(true);
+    // These snapshots also lack their end, which must not be the reason.
+    expect(load).not.toThrow("cut off");
   });
 
   const key1 = [CHANGES, 6, 1, 0x6b, 1, 0]; // The key k on lease 1.

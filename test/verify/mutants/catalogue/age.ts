@@ -7,9 +7,9 @@ export const age: readonly Mutation[] = [
     breaks: "The version of a key is a 32-bit counter.",
     edits: [
       {
-        file: "src/core/kv/mvcc/keyspace.ts",
-        from: "(live?.version ?? 0) + 1,",
-        to: "((live?.version ?? 0) + 1) >>> 0,",
+        file: "src/core/kv/mvcc/rows.ts",
+        from: "this.versionOf(previous) + 1 : 1;",
+        to: "(this.versionOf(previous) + 1) >>> 0 : 1;",
       },
     ],
     tests: ["test/verify/chaos/soak-counters.full.test.ts"],

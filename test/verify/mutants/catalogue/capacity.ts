@@ -89,8 +89,8 @@ export const capacity: readonly Mutation[] = [
     edits: [
       {
         file: "src/core/kv/mvcc/history.ts",
-        from: "return revisionAt(block, at) + 1;",
-        to: "return revisionAt(block, at);",
+        from: "this.revisionAt(this.locate(position)) + 1;",
+        to: "this.revisionAt(this.locate(position));",
       },
     ],
     tests: ["test/core/kv/quota.test.ts"],
@@ -133,17 +133,5 @@ export const capacity: readonly Mutation[] = [
       { file: keeper, from: "isComplete ? capacities : [...capacities, quota]", to: "capacities" },
     ],
     tests: ["test/service/cluster/quota-manager.test.ts"],
-  },
-  {
-    id: "Q1-leased-keys-count-half",
-    breaks: "The name of a leased key is stored twice, but counted once.",
-    edits: [
-      {
-        file: "src/core/kv/commands/changes.ts",
-        from: "leases.attach(attachedTo, version.key);",
-        to: "leases.attach(attachedTo, key);",
-      },
-    ],
-    tests: ["test/core/kv/quota.test.ts"],
   },
 ];

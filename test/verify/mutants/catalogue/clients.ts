@@ -172,9 +172,9 @@ export const clients: readonly Mutation[] = [
     breaks: "A key that was deleted and recreated continues its old version numbers.",
     edits: [
       {
-        file: keyspace,
-        from: "(live?.version ?? 0) + 1,",
-        to: "(live?.version ?? newest?.prev?.version ?? 0) + 1,",
+        file: "src/core/kv/mvcc/rows.ts",
+        from: "this.versionOf(previous) + 1 : 1;",
+        to: "this.versionOf(previous) + 1 : previous === NO_ROW ? 1 : 2;",
       },
     ],
     tests: ["test/core/kv"],

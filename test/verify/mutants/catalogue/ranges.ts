@@ -23,8 +23,8 @@ export const ranges: readonly Mutation[] = [
     edits: [
       {
         file: "src/core/kv/mvcc/version-tree.ts",
-        from: "if (isNearEnd && next && next.keys.length < ENTRIES_MAX / 2)",
-        to: "if (isNearEnd && next && node.keys.length < 0)",
+        from: "if (isNearEnd && next && next.size < ENTRIES_MAX / 2)",
+        to: "if (isNearEnd && next && node.size < 0)",
       },
     ],
     tests: ["test/core/kv/mvcc/version-tree.test.ts"],
@@ -66,13 +66,13 @@ export const ranges: readonly Mutation[] = [
     tests,
   },
   {
-    id: "D6-restored-range-takes-others",
-    breaks: "A restore merges deletions into one range across surviving keys.",
+    id: "D6-restored-range-spans-revisions",
+    breaks: "A restore merges the deletions of several revisions into one range.",
     edits: [
       {
-        file: "src/core/kv/mvcc/deletion-run.ts",
-        from: "if (next.done !== true && next.value.key === key) {",
-        to: "if (next.done !== true && next.value.key <= key) {",
+        file: "src/core/kv/mvcc/bulk-load.ts",
+        from: "this.run?.revision !== revision ||",
+        to: "this.run === null ||",
       },
     ],
     tests,
@@ -131,8 +131,8 @@ export const ranges: readonly Mutation[] = [
     edits: [
       {
         file: "src/core/kv/mvcc/version-tree.ts",
-        from: "version.lease === lease) {",
-        to: "version.lease !== undefined) {",
+        from: "this.table.leaseOf(row) === lease)",
+        to: "this.table.hasLease(row))",
       },
     ],
     tests,

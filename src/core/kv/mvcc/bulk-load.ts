@@ -1,0 +1,124 @@
+/**
+ * Loads the versions of a snapshot into a new keyspace. It stores them as they arrive, and then
+ * sorts them once to build the index. A search of the index for each would take several times as
+ * long.
+ */
+import { MalformedError } from "../../../lib/bytes.ts";
+import { DeletedRange, type DeleteOptions } from "./deleted-range.ts";
+import type { History } from "./history.ts";
+import { FIRST_KEY, type Key } from "./key.ts";
+import type { KeyIndex } from "./key-index.ts";
+import type { IncrementalRead } from "./range.ts";
+import { NO_ROW, type Row } from "./row-pages.ts";
+import { compareRows, inSlices, sortByKey } from "./row-sort.ts";
+import type { NewVersion, Rows } from "./rows.ts";
+import type { LeaseId, LiveVersion } from "./version.ts";
+import { VersionTree } from "./version-tree.ts";
+
+/** The parts of a keyspace that a load fills. They must be empty. */
+interface Target {
+  readonly rows: Rows;
+  readonly index: KeyIndex;
+  readonly history: History;
+  readonly bulkDeleteThreshold: number;
+}
+
+/** Consecutive tombstones with ascending keys. A long run becomes one bulk deletion. */
+interface Run extends DeleteOptions {
+  readonly first: Row;
+  last: Row;
+  lastKey: Key;
+  /** Receives the deleted versions. */
+  readonly tree: VersionTree<LiveVersion>;
+}
+
+export class BulkLoad {
+  private readonly target: Target;
+  /** Rows are numbered in the order of the snapshot. Those up to `lastBase` precede the history. */
+  private lastBase = NO_ROW;
+  private run: Run | null = null;
+  /** The long runs of each revision. */
+  private readonly runs = new Map<number, Run[]>();
+
+  constructor(target: Target) {
+    this.target = target;
+  }
+
+  /** Adds a key whose last write precedes the history. All of them must precede the changes. */
+  addBase(version: NewVersion): void {
+    this.lastBase = this.target.rows.add(version);
+  }
+
+  /** Adds the next change. A put may have DERIVED metadata. */
+  addChange(change: NewVersion): void {
+    const { rows, bulkDeleteThreshold } = this.target;
+    const row = rows.add(change);
+    if (change.stored !== null) return;
+    const { key, modRevision: revision, expired = false } = change;
+    const isNext = this.run?.last === row - 1 && this.run.lastKey < key;
+    if (!isNext || this.run?.revision !== revision || this.run.expired !== expired) {
+      const tree = new VersionTree<LiveVersion>(rows);
+      this.run = { revision, expired, first: row, last: row, lastKey: FIRST_KEY, tree };
+    }
+    const { run } = this;
+    run.last = row;
+    run.lastKey = key;
+    if (run.last - run.first !== bulkDeleteThreshold) return;
+    this.runs.set(revision, [...(this.runs.get(revision) ?? []), run]);
+  }
+
+  /**
+   * Builds the index and the history, and reports each live key that has a lease. Throws
+   * MalformedError if a change deletes a missing key.
+   */
+  *finish(onLeased: (lease: LeaseId, key: Key) => void): IncrementalRead<void> {
+    const { rows, index } = this.target;
+    const order = new Int32Array(rows.pages.count);
+    yield* inSlices(order, (_, at) => void (order[at] = at + 1));
+    yield* sortByKey(rows, order);
+    let newest = NO_ROW;
+    yield* inSlices(order, (row, at) => {
+      newest = this.follow(newest, row);
+      const next = order[at + 1];
+      if (newest === NO_ROW || (next !== undefined && compareRows(rows, [row, next]) === 0)) return;
+      index.load(newest);
+      const lease = rows.leaseOf(newest);
+      if (lease !== undefined) onLeased(lease, rows.keyOf(newest));
+      newest = NO_ROW;
+    });
+    yield* inSlices(order.subarray(this.lastBase), (_, at) => this.record(this.lastBase + at + 1));
+  }
+
+  /** Links a row to the version before it. Returns the version to which the next one links. */
+  private follow(previous: Row, row: Row): Row {
+    const { rows, index } = this.target;
+    if (!rows.isLive(row) && !rows.isLive(previous)) {
+      throw new MalformedError("a delete of a key that is not there");
+    }
+    const run = this.runWith(row);
+    if (run !== undefined) {
+      run.tree.append(previous);
+      return NO_ROW;
+    }
+    rows.link(row, previous);
+    index.addWaypoint(row);
+    return row;
+  }
+
+  /** Appends a change to the history. A bulk deletion replaces the tombstones of its run. */
+  private record(row: Row): void {
+    const { rows, index, history } = this.target;
+    const run = this.runWith(row);
+    if (run === undefined) return history.append(row);
+    rows.free(row);
+    if (row !== run.first) return;
+    const range = new DeletedRange(run, run.tree);
+    index.addRange(range);
+    history.append(range);
+  }
+
+  private runWith(row: Row): Run | undefined {
+    const runs = this.runs.get(this.target.rows.modRevisionOf(row));
+    return runs?.find(({ first, last }) => first <= row && row <= last);
+  }
+}
