@@ -10,6 +10,9 @@ import { uptime } from "node:os";
 const TOLERANCE_MS = process.platform === "linux" ? 50 : 1_050;
 const POLL_MS = 100;
 
+/** What the clock adds to each of its sources, so that it does not jump when the source changes. */
+let uptimeOffsetMs: number | undefined;
+let wallOffsetMs = -Date.now();
 let uptimeAheadMs = readUptimeAheadMs();
 let suspendedMs = 0;
 /** One interval serves all timers, because a process may hold thousands of leases. */
@@ -19,10 +22,13 @@ let poller: NodeJS.Timeout | undefined;
 /** The uptime is read first, so that a pause between the reads does not look like a suspend. */
 function readUptimeAheadMs(): number {
   try {
-    return uptime() * 1_000 - performance.now();
+    const uptimeMs = uptime() * 1_000;
+    uptimeOffsetMs ??= Date.now() + wallOffsetMs - uptimeMs;
+    wallOffsetMs = uptimeMs + uptimeOffsetMs - Date.now();
+    return uptimeMs + uptimeOffsetMs - performance.now();
   } catch {
     // A sandbox can refuse the uptime. The wall clock also shows a suspend.
-    return Date.now() - performance.timeOrigin - performance.now();
+    return Date.now() + wallOffsetMs - performance.now();
   }
 }
 

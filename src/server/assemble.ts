@@ -8,6 +8,7 @@ import { LeaderWatch } from "../service/cluster/leader-watch.ts";
 import type { Config } from "./config/config.ts";
 import {
   fitToResources,
+  followCpuLimit,
   quotaBytes,
   raftOptions,
   segmentBytes,
@@ -57,7 +58,7 @@ export async function openNode(
   { disk, self }: Pick<NodeComponents, "disk" | "self">,
   context: Context,
 ): Promise<{ readonly parts: NodeComponents; readonly peerEvents: PeerEvents }> {
-  const { log, requests } = context;
+  const { jobs, log, requests } = context;
   // From here on, `config.name` is the node id, which can differ from the configured name.
   const config = { ...fitToResources(context.config, disk.space()), name: self.id };
   const peerRegistry = await openPeerRegistry(disk, log);
@@ -76,7 +77,7 @@ export async function openNode(
   const { opened, identity, damage } = await open({
     identity: self.identity,
     newIncarnation,
-    raft: { ...raftOptions(config, self.bootstrap), hasWatchers },
+    raft: { ...raftOptions(config, self.bootstrap), hasWatchers, pauseMs: followCpuLimit(jobs) },
     random,
     snapshots: snapshotLimits(config),
     segmentBytesMax: segmentBytes(config),

@@ -1,6 +1,7 @@
 /** Reading the CPU limit from imitated control groups. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { cpuLimit } from "../../src/lib/node-system.ts";
+import { followCpuLimit } from "../../src/server/config/sizing.ts";
 
 const V1 = "5:cpuset:/other\n4:cpu,cpuacct:/pod/app\n0::/\n";
 const v1 = (group, quota) => ({
@@ -19,4 +20,21 @@ test.each([
   const read = (path) =>
     path === "/proc/self/cgroup" ? groups : (files[path.replace("/sys/fs/cgroup/", "")] ?? "");
   expect(cpuLimit(read)).toBe(cores);
+});
+
+test("the list of control groups is read once", () => {
+  const read = vi.fn((_path: string) => V1);
+  cpuLimit(read);
+  expect(read.mock.calls.filter(([path]) => path === "/proc/self/cgroup")).toHaveLength(1);
+});
+
+test("Raft's pause follows the limit through a job, and reads no files itself", () => {
+  const steps: (() => unknown)[] = [];
+  const readCores = vi.fn(() => 0.5);
+  const pauseMs = followCpuLimit({ every: (_name, _ms, step) => steps.push(step) }, readCores);
+  readCores.mockReturnValue(0.1);
+  expect(pauseMs()).toBe(300);
+  expect(readCores).toHaveBeenCalledTimes(1);
+  for (const step of steps) step();
+  expect(pauseMs()).toBe(1_500);
 });

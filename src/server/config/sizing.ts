@@ -1,6 +1,5 @@
 /** Limits that are derived from the available memory and disk space, or fixed. */
-import { memoizeFor } from "../../lib/memoize.ts";
-import { nodeClock } from "../../lib/node-clock.ts";
+import type { Jobs } from "../../lib/node-jobs.ts";
 import { cpuLimit } from "../../lib/node-system.ts";
 import type { Config } from "./config.ts";
 import {
@@ -158,7 +157,14 @@ export function segmentBytes(config: Config): number {
  */
 const PAUSE_CPU_MS = 150;
 /** A container's limit can change while it runs. */
-const CPU_LIMIT_CACHE_MS = 2_000;
+const CPU_LIMIT_INTERVAL_MS = 5_000;
+
+/** Returns Raft's `pauseMs`. A job follows the CPU limit, so that Raft's turns read no files. */
+export function followCpuLimit(jobs: Jobs, readCores = cpuLimit): () => number {
+  let cores = readCores();
+  jobs.every("the check of the CPU limit", CPU_LIMIT_INTERVAL_MS, () => void (cores = readCores()));
+  return () => PAUSE_CPU_MS / cores;
+}
 
 export function raftOptions(config: Config, bootstrap: Configuration): Omit<RaftOptions, "random"> {
   return {
@@ -166,7 +172,6 @@ export function raftOptions(config: Config, bootstrap: Configuration): Omit<Raft
     bootstrap,
     heartbeatMs: config.heartbeatMs,
     electionMs: config.electionMs,
-    pauseMs: memoizeFor(CPU_LIMIT_CACHE_MS, nodeClock, () => PAUSE_CPU_MS / cpuLimit()),
     leaseMs: leaseMs(config),
     // If a follower stalls, a ReadIndex round asks the other followers after this delay.
     readHedgeMs: 5,

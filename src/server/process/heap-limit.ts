@@ -8,7 +8,7 @@
 import { totalmem } from "node:os";
 import { basename } from "node:path";
 import { getHeapStatistics } from "node:v8";
-import { readCgroups, readSystemFile, unlessRefused } from "../../lib/node-system.ts";
+import { cgroupReader, readSystemFile, unlessRefused } from "../../lib/node-system.ts";
 
 const MIB = 1024 * 1024;
 /** The commands that build a state in memory. */
@@ -52,10 +52,18 @@ export interface LaunchContext {
   readonly machineBytes: number;
 }
 
+let machineBytes: number | undefined;
+
+/** The memory that this process had when it started. The heap limit cannot follow a change. */
+export function machineMemoryBytes(): number {
+  return (machineBytes ??= readMemoryLimit());
+}
+
 /** The memory of the machine, or the lowest limit of the control groups if that is less. */
-export function machineMemoryBytes(read = readSystemFile): number {
-  const ofV1 = (file: string): number[] => readCgroups("memory", file, read).map(Number);
-  const ofV2 = (file: string): number[] => readCgroups("", file, read).map(Number);
+export function readMemoryLimit(read = readSystemFile): number {
+  const inGroups = cgroupReader(read);
+  const ofV1 = (file: string): number[] => inGroups("memory", file).map(Number);
+  const ofV2 = (file: string): number[] => inGroups("", file).map(Number);
   // Node.js reads only the innermost group, and takes a reservation of cgroup v1 for a limit.
   const own = unlessRefused(() => process.constrainedMemory()) ?? 0;
   const limits = [

@@ -2,6 +2,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import {
   machineMemoryBytes,
+  readMemoryLimit,
   reexecEnvironment,
   type LaunchContext,
 } from "../../../src/server/process/heap-limit.ts";
@@ -89,5 +90,13 @@ test.each([
   onTestFinished(() => spy.mockRestore());
   const all = { "/proc/self/cgroup": groups, ...files };
   const read = (path: string) => `${all[path.replace("/sys/fs/cgroup/", "")] ?? ""}\n`;
-  expect(machineMemoryBytes(read)).toBe(bytes);
+  expect(readMemoryLimit(read)).toBe(bytes);
+});
+
+test("the machine's memory is read only once", () => {
+  const bytes = machineMemoryBytes();
+  const spy = vi.spyOn(process, "constrainedMemory");
+  onTestFinished(() => spy.mockRestore());
+  expect(machineMemoryBytes()).toBe(bytes);
+  expect(spy).not.toHaveBeenCalled();
 });
