@@ -204,9 +204,10 @@ function readOrRecover(
   config: Config,
 ): Promise<IdentityReadResult> {
   const { identity: found, damage: error } = survivorIn(disk, config);
+  if (error === null) return Promise.resolve({ identity: found, damage: null });
   // Only a founder can recreate its identity from its settings. Its cluster may have shrunk since.
   const voters = shouldJoin(config) ? 1 : Math.min(fresh.voters, found.voters);
-  const isDamaged = error !== null && disk.list().includes(IDENTITY_FILE);
+  const isDamaged = disk.list().includes(IDENTITY_FILE);
   if (isDamaged && !canRecover(voters)) return Promise.reject(error);
   return new Promise((resolve) => {
     recoverIdentity(disk, fresh, (identity, damage) => resolve({ identity, damage }));

@@ -204,3 +204,10 @@ test("aborting the signal ends the wait for peers", async () => {
   abort.abort();
   await expect(asking).rejects.toThrow("aborted");
 });
+
+test("a restart reads the identity once", async () => {
+  await loadOrCreateIdentity(disk, configOf("n1"), start);
+  const read = vi.spyOn(disk, "read");
+  await loadOrCreateIdentity(disk, configOf("n1"), start);
+  expect(read.mock.calls.filter(([name]) => name === "identity.json")).toHaveLength(1);
+});
