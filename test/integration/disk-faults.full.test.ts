@@ -50,7 +50,7 @@ describe.skipIf(!canInject())("disk faults injected with strace", () => {
     await expectExitAndRecovery(follower);
   });
 
-  test("a leader steps down and stays a follower while its fsync hangs", async () => {
+  test("a leader warns, steps down and stays a follower while its fsync hangs", async () => {
     const leader = await cluster.leader();
     const injector = await FaultInjector.attach(leader.process.pid, `delay_enter=${HANG_MS}000`);
     try {
@@ -64,6 +64,10 @@ describe.skipIf(!canInject())("disk faults injected with strace", () => {
       await until("another node is the leader", async () => (await roles()).includes("leader"));
       expect((await leader.status())?.role).toBe("follower");
       await until("the old leader is not ready", async () => !(await leader.isReady()));
+      const warning = /^the disk is not responding: a write has been pending for \d+ s$/;
+      const hasWarned = (member: Member) =>
+        member.process.messages("warn").some((line) => warning.test(line));
+      await until("the old leader warns of its disk", () => hasWarned(leader));
       await writers.more(300);
       // During the hang, the node neither becomes leader again nor causes elections.
       const { term } = await now(others);
