@@ -4,6 +4,8 @@ import { join } from "node:path";
 import { type BuildOptions, build, type Plugin } from "rolldown";
 import { PACKAGE_FILES, readAsset, SHARED_FILES, UI_FOLDER } from "../../src/http/asset-files.ts";
 import { bcryptSource } from "../../src/service/auth/node-bcrypt-source.ts";
+import { startChunks } from "./chunks.ts";
+import { builtinsOnDemand, leanPackages } from "./lean-packages.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 const ASSET = "asset:";
@@ -43,20 +45,26 @@ const common: BuildOptions = {
   cwd: ROOT,
   platform: "node",
   logLevel: "warn",
-  plugins: [embedAssets, embedBcrypt],
+  plugins: [embedAssets, embedBcrypt, leanPackages(ROOT), builtinsOnDemand],
 };
+/**
+ * V8 keeps the source in memory, at two bytes for each character unless all of it is ASCII. Names
+ * and lines stay, for stack traces. The notices of the packages are in the file LICENSES.
+ */
+const COMPACT = { charset: "ascii", comments: false } as const;
 
 /** Writes the program and the client into `folder`. Returns the file to run. */
 export async function bundle(folder: string): Promise<string> {
   await build({
     ...common,
     input: { quorate: "src/bin.ts" },
+    preserveEntrySignatures: "allow-extension",
     output: {
       dir: folder,
       format: "esm",
       chunkFileNames: "lib/[name]-[hash].js",
-      // Some packages depend on the side effects of others, such as `reflect-metadata`.
-      strictExecutionOrder: true,
+      ...COMPACT,
+      codeSplitting: { groups: [startChunks(ROOT)] },
     },
   });
   await bundleClient(join(folder, "client.js"));
@@ -71,6 +79,7 @@ async function bundleClient(file: string): Promise<void> {
   const intro = "const require = (name) => process.getBuiltinModule(name);";
   await build({
     ...common,
+    plugins: [],
     input: "src/client/index.ts",
     output: { file, format: "esm", polyfillRequire: false, intro, strictExecutionOrder: true },
   });
@@ -78,6 +87,6 @@ async function bundleClient(file: string): Promise<void> {
 
 /** Writes the whole program into one self-contained file. */
 export async function bundleSingleFile(file: string): Promise<void> {
-  const output = { file, format: "esm", codeSplitting: false } as const;
+  const output = { file, format: "esm", codeSplitting: false, ...COMPACT } as const;
   await build({ ...common, input: "src/main.ts", output });
 }

@@ -49,7 +49,9 @@ export async function runAsEtcd(args: readonly string[], program: Command): Prom
   }
   // Scripts and audit tools find etcd with `ps -C etcd`, and read its flags there.
   if (isNamedEtcd(process)) setProcessName("etcd", args);
-  const { translate, withEtcdFlags } = await import("../server/config/etcd/translate.ts");
-  const { config, warnings } = translate(flags, process.env);
+  const { readInput, translate, withEtcdFlags } = await import(
+    "../server/config/etcd/translate.ts"
+  );
+  const { config, warnings } = translate(await readInput(flags, process.env), process.env);
   await start(config, [...warnings, ...variableWarnings(program, process.env)], withEtcdFlags);
 }

@@ -2,14 +2,7 @@
 import { Buffer } from "node:buffer";
 import type { Command } from "commander";
 import type { QuorateClient } from "../client/index.ts";
-import {
-  type EtcdGateway,
-  type GatewayKey,
-  createGatewayClient,
-  keyAfter,
-  type KeysPage,
-  gatewayPrefixRange,
-} from "./etcd-gateway.ts";
+import type { GatewayKey, KeysPage } from "./etcd-gateway.ts";
 import { CommandError, EXIT_CODES, interruptible } from "./exit.ts";
 import { noLeaderError } from "./no-leader.ts";
 import { outputOption } from "./global-options.ts";
@@ -80,7 +73,7 @@ async function exportKeys(
 ): Promise<void> {
   const revision = at === undefined ? 0 : (await historyAt(caller, { at }, "at")).revision;
   // Uses the etcd gateway, because only its range responses include each key's lease.
-  const pages = pagesOf(createGatewayClient(access), { prefix, revision }, signal);
+  const pages = pagesOf(access, { prefix, revision }, signal);
   const progress = new Progress(new Output(process.stderr));
   let leases: ReadonlyMap<string, number> | null = null;
   let count = 0;
@@ -103,10 +96,13 @@ async function exportKeys(
 
 /** Yields all keys with a prefix at one revision, in pages of about `PAGE_BYTES`. 0 means now. */
 async function* pagesOf(
-  gateway: EtcdGateway,
+  access: Session["access"],
   { prefix, revision: wantedRevision }: { readonly prefix: string; readonly revision: number },
   signal: AbortSignal,
 ): AsyncGenerator<readonly GatewayKey[]> {
+  // Imported here, as the other commands start faster without undici.
+  const { createGatewayClient, gatewayPrefixRange, keyAfter } = await import("./etcd-gateway.ts");
+  const gateway = createGatewayClient(access);
   const range = gatewayPrefixRange(prefix);
   let revision = wantedRevision;
   let count = 1;

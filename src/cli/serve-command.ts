@@ -73,7 +73,7 @@ export async function start(
   const isColourful = fds.every((fd) => isatty(fd));
   const isPretty = logFormat === "pretty" || (logFormat === "auto" && isColourful);
   const [fd = process.stdout.fd, ...moreFds] = fds;
-  const log = openLog({ name, level, isPretty, isColourful, fd, moreFds });
+  const log = await openLog({ name, level, isPretty, isColourful, fd, moreFds });
   // The pretty format omits the effective settings, which would fill many lines of a terminal.
   log.info(`quorate ${about.version} starts${isPretty ? "" : `: ${formatAsFlags(config)}`}`);
   for (const warning of warnings) log.warn(warning);

@@ -1,7 +1,6 @@
 /** Responds to input that is not a valid HTTP request. */
-import type { ServerResponse } from "node:http";
+import { type ServerResponse, STATUS_CODES as REASONS } from "node:http";
 import type { Socket } from "node:net";
-import { STATUS_CODES as REASONS } from "../lib/node-http.ts";
 import { nextResponseOf } from "../net/listener/node-internals.ts";
 import {
   asParserFailure,

@@ -219,7 +219,7 @@ function handlerFor({ gate, responder, clusterId }: ServiceDeps, declared: Route
   const checksKey = headers.includes("Idempotency-Key");
   const refusesEvents = errors.includes("NOT_ACCEPTABLE");
   // Most requests have no parameters.
-  const defaults = Object.freeze(declared.query.safeParse({}).data);
+  let defaults: Readonly<Record<string, unknown>> | undefined;
   return async (request, reply) => {
     const service = gate.open();
     const exchange = exchangeOf(request);
@@ -228,8 +228,10 @@ function handlerFor({ gate, responder, clusterId }: ServiceDeps, declared: Route
     const wanted = wantsEvents ? watch : declared;
     if (wanted === undefined || (wantsEvents && request.method !== "GET"))
       throw eventsNotAcceptable();
-    const usesDefaults = defaults !== undefined && !wantsEvents && !url.includes("?");
-    const query = usesDefaults ? defaults : parseQuery(url, wanted.query);
+    const query =
+      wantsEvents || url.includes("?")
+        ? parseQuery(url, wanted.query)
+        : (defaults ??= Object.freeze(parseQuery(url, wanted.query)));
     if (isTimed && !isAboutKey) refuseConditions(request);
     const timeout = query["timeout"] as number | undefined;
     const defaultMs = declared.timeoutMs ?? service.timeouts.requestMs;

@@ -65,7 +65,7 @@ export async function createContext(options: StartOptions): Promise<Context> {
   ];
   for (const warning of warnings) if (warning !== null) log.warn(warning);
   const turns = new WorkProfiler(() => performance.now(), cpuTimeMs);
-  const monitoring = new Monitoring({ config, log, security }, turns);
+  const monitoring = new Monitoring({ config, log, security, filesMax: files }, turns);
   return {
     ...options,
     security,

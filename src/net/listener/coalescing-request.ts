@@ -3,7 +3,7 @@
  * overhead of a few hundred bytes, and a client can send one-byte chunks.
  */
 import { ByteWriter } from "../../lib/bytes.ts";
-import { IncomingMessage } from "../../lib/node-http.ts";
+import { IncomingMessage } from "node:http";
 
 export class CoalescingRequest extends IncomingMessage {
   /** The data that arrived while a chunk was queued. The connection is paused until it is read. */

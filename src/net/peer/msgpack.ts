@@ -6,7 +6,7 @@
  * before the result can be validated. With this reader, the caller states which type must come
  * next, and anything else is rejected immediately.
  */
-import { pack } from "msgpackr";
+import { pack } from "msgpackr/pack";
 import { byteString, MalformedError, putU32 } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/crc32c.ts";
 

@@ -3,7 +3,7 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import { MalformedError } from "../../lib/bytes.ts";
-import { ServerResponse } from "../../lib/node-http.ts";
+import { ServerResponse } from "node:http";
 import type { NodeId } from "../../core/raft/types.ts";
 import { type Frame, FrameReader, writeFrame } from "./frames.ts";
 import { type Admission, checkMember, type Sender } from "./identity.ts";

@@ -1,6 +1,6 @@
 /** Joins a running cluster through its HTTP API (`--join`), from an empty data directory. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Dispatcher, request as httpRequest } from "undici";
+import type { Dispatcher } from "undici";
 import { z } from "zod";
 import { LinkedController } from "../../client/linked-controller.ts";
 import { tlsProblem } from "../../client/tls-problem.ts";
@@ -57,8 +57,8 @@ export interface JoinRequestOptions {
   readonly signal: AbortSignal;
   /** The request timeouts are derived from this value. */
   readonly electionMs: number;
-  /** Supplies this node's TLS credentials. If omitted, the default dispatcher is used. */
-  readonly dispatcher?: Dispatcher;
+  /** Supplies this node's TLS credentials. */
+  readonly dispatcher: Dispatcher;
   /** An operator's token, which is needed only if authentication is enabled. */
   readonly token?: string | null;
 }
@@ -236,10 +236,12 @@ async function request(
   const attempt = new LinkedController(signal, AbortSignal.timeout(timeoutMs));
   try {
     // The built-in fetch would load a second HTTP client, which blocks the event loop at startup.
-    const { statusCode, body } = await httpRequest(url, {
+    const { origin, pathname: path } = new URL(url);
+    const { statusCode, body } = await dispatcher.request({
+      origin,
+      path,
       headers,
-      ...(isChange && { method: "POST", body: JSON.stringify(fields) }),
-      ...(dispatcher !== undefined && { dispatcher }),
+      ...(isChange ? { method: "POST", body: JSON.stringify(fields) } : { method: "GET" }),
       signal: attempt.signal,
     });
     return { type: "responded", status: statusCode, text: await body.text() };

@@ -1,6 +1,5 @@
 /** Collects a node's metrics and events, and builds the cluster overview from them. */
 import { residentBytes } from "../../lib/node-system.ts";
-import { openFileLimit } from "../process/descriptors.ts";
 import packageJson from "../../../package.json" with { type: "json" };
 import { ETCD_VERSION } from "../../etcd/api/backend.ts";
 import { Histogram } from "../../lib/histogram.ts";
@@ -65,6 +64,7 @@ export interface MonitoringOptions {
   readonly config: Config;
   readonly log: Log;
   readonly security: Pick<Security, "certificateExpiries">;
+  readonly filesMax: number;
 }
 
 export class Monitoring {
@@ -81,13 +81,13 @@ export class Monitoring {
   readonly loopMonitor: EventLoopMonitor;
   #overviews: OverviewCollector | null = null;
 
-  constructor({ config, log, security }: MonitoringOptions, turns: WorkProfiler) {
+  constructor({ config, log, security, filesMax }: MonitoringOptions, turns: WorkProfiler) {
     this.eventLog = new EventLog(config.name);
     this.eventLog.add(`${config.name} has started`);
     this.#config = config;
     this.loopMonitor = new EventLoopMonitor(turns, log, config.electionMs);
     this.certificateExpiries = security.certificateExpiries;
-    this.metrics.register(PROCESS_METRICS, { filesMax: openFileLimit() });
+    this.metrics.register(PROCESS_METRICS, { filesMax });
     this.metrics.register(SERVER_METRICS, this);
   }
 

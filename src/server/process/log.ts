@@ -3,7 +3,6 @@ import { existsSync, mkdirSync, openSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import "./hostname-fallback.ts";
 import { type DestinationStream, type Logger, pino, stdTimeFunctions } from "pino";
-import { prettyFactory } from "pino-pretty";
 import { InputError } from "../../lib/node-text.ts";
 import { LogSink } from "./log-sink.ts";
 
@@ -59,7 +58,7 @@ function createFolder(path: string): void {
  * Opens the log. Writing never blocks the event loop, even if the reader has stalled. Buffered
  * lines are flushed synchronously after a `fatal` line, and when the process exits.
  */
-export function openLog(options: LogOptions): Log {
+export async function openLog(options: LogOptions): Promise<Log> {
   const { name, level, isPretty, isColourful, fd, moreFds = [] } = options;
   const onDropped = (lines: number) => {
     log.warn(`${lines} lines were dropped: the reader of this log was too slow`);
@@ -76,12 +75,13 @@ export function openLog(options: LogOptions): Log {
       timestamp: stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }) },
     },
-    isPretty ? prettyStream(sink, isColourful) : sink,
+    isPretty ? await prettyStream(sink, isColourful) : sink,
   );
   return log;
 }
 
-function prettyStream(sink: FlushableStream, colorize: boolean): FlushableStream {
+async function prettyStream(sink: FlushableStream, colorize: boolean): Promise<FlushableStream> {
+  const { prettyFactory } = await import("pino-pretty");
   const format = prettyFactory({
     colorize,
     ignore: "pid,hostname,node,during",

@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { getGlobalDispatcher } from "undici";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { joinCluster } from "../../../src/server/bootstrap/join.ts";
 import { OperatorError } from "../../../src/lib/operator-error.ts";
@@ -55,6 +56,7 @@ function joinBy(...urls: readonly string[]) {
   return joinCluster(disk, configWith(flags), {
     log,
     signal: AbortSignal.timeout(10_000),
+    dispatcher: getGlobalDispatcher(),
     electionMs: 500,
   });
 }

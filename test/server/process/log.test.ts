@@ -26,17 +26,17 @@ function open(fd: number, isPretty: boolean) {
 }
 
 /** Ends with a fatal line, which flushes the log synchronously. */
-function linesOf(isPretty: boolean): string[] {
+async function linesOf(isPretty: boolean): Promise<string[]> {
   const path = join(folder, "log");
-  const log = open(openSync(path, "a"), isPretty);
+  const log = await open(openSync(path, "a"), isPretty);
   log.info("first");
   log.debug("not to be seen");
   log.fatal("last");
   return readFileSync(path, "utf8").trimEnd().split("\n");
 }
 
-test("the JSON format has one object per line", () => {
-  const lines = linesOf(false).map((line) => JSON.parse(line) as Record<string, unknown>);
+test("the JSON format has one object per line", async () => {
+  const lines = (await linesOf(false)).map((line) => JSON.parse(line) as Record<string, unknown>);
   expect(lines).toMatchObject([
     { level: "info", node: "n1", msg: "first" },
     { level: "fatal", node: "n1", msg: "last" },
@@ -44,8 +44,8 @@ test("the JSON format has one object per line", () => {
   expect(lines[0]?.["time"]).toMatch(/^\d{4}-\d\d-\d\dT[\d:.]+Z$/);
 });
 
-test("the pretty format shows the time, level and message", () => {
-  const lines = linesOf(true);
+test("the pretty format shows the time, level and message", async () => {
+  const lines = await linesOf(true);
   expect(lines).toEqual([
     expect.stringMatching(/^\[\d\d:\d\d:\d\d\.\d{3}\] INFO: first$/),
     expect.stringMatching(/^\[\d\d:\d\d:\d\d\.\d{3}\] FATAL: last$/),
@@ -67,7 +67,7 @@ function makePipe() {
 
 test("logging neither blocks nor grows without bound when the output is not read", async () => {
   const { path, fd } = makePipe();
-  const log = open(fd, false);
+  const log = await open(fd, false);
   const line = "x".repeat(1000);
   const before = process.memoryUsage().rss;
   for (let batch = 0; batch < 100; batch++) {
@@ -89,9 +89,9 @@ test("logging neither blocks nor grows without bound when the output is not read
   expect(output).toContain(`"${30_000 - kept} lines were dropped: `);
 });
 
-test("logging a fatal error does not block when the output is not read", () => {
+test("logging a fatal error does not block when the output is not read", async () => {
   const { path, fd } = makePipe();
-  const log = open(fd, false);
+  const log = await open(fd, false);
   for (let i = 0; i < 100; i++) log.info("x".repeat(1000));
   log.fatal("last");
   // The call has returned although the pipe filled up before the last line.

@@ -6,7 +6,7 @@ import { ConfigError } from "../config.ts";
 import { hostOf } from "../values.ts";
 import type { FlagName } from "./flags.ts";
 import type { Translation } from "./translation.ts";
-import { CLIENT_ALLOWED_CN } from "./yaml-file.ts";
+import { CLIENT_ALLOWED_CN } from "./sources.ts";
 
 const CLIENT_TLS_FLAGS = [
   "cert-file",

@@ -4,6 +4,9 @@ import { nearestName, parseBoolean, parseDuration } from "../../../lib/parse.ts"
 import { ConfigError, type RawSetting, invalidValue } from "../config.ts";
 import { etcdFlags, etcdVariableOf, type FlagType, isObsolete } from "./flags.ts";
 
+/** A setting that etcd has only in the file. */
+export const CLIENT_ALLOWED_CN = "client-cert-allowed-cn";
+
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** What the operator has configured. */

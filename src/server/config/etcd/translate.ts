@@ -21,7 +21,6 @@ import {
   withVariables,
 } from "./sources.ts";
 import { Translation } from "./translation.ts";
-import { parseConfigFile } from "./yaml-file.ts";
 
 /** Any of these files marks existing data. A failed start can leave `member/` without them. */
 const MEMBER_DATA = [
@@ -40,14 +39,10 @@ const ELECTION_MS_MAX = 50_000;
 const PROGRESS_MS = 10 * UNIT_MS.m;
 
 /**
- * `flags` is the result of `parseArguments`. Settings that etcd's configuration leaves open, such
+ * `input` is the result of `readInput`. Settings that etcd's configuration leaves open, such
  * as backups, are taken from the `QUORATE_*` variables. Throws InputError.
  */
-export function translate(
-  flags: ReadonlyMap<string, RawSetting>,
-  env: Environment,
-): TranslationResult {
-  const input = inputOf(flags, env);
+export function translate(input: EtcdInput, env: Environment): TranslationResult {
   const to = new Translation(input);
   const own = (key: SettingKey): RawSetting | null => {
     const where = variableOf(flagOf(key));
@@ -109,11 +104,15 @@ export function withFlagsOf(config: Pick<Config, "convertsEtcdData">, advice: st
   return config.convertsEtcdData ? withEtcdFlags(advice) : advice;
 }
 
-/** As in etcd, a file replaces all flags and variables. */
-function inputOf(flags: ReadonlyMap<string, RawSetting>, env: Environment): EtcdInput {
+/** As in etcd, a file replaces all flags and variables. Rejects with InputError. */
+export async function readInput(
+  flags: ReadonlyMap<string, RawSetting>,
+  env: Environment,
+): Promise<EtcdInput> {
   const variables = flagVariables(env);
   const file = [flags, variables].map((all) => all.get("config-file")).find((one) => one?.text);
   if (file === undefined) return withVariables(flags, env);
+  const { parseConfigFile } = await import("./yaml-file.ts");
   const input = parseConfigFile(readTextFile(file.text, `${file.where} ${file.text}`), file.text);
   const ignored = [...flags, ...variables].filter(([name]) => name !== "config-file");
   if (ignored.length === 0) return input;

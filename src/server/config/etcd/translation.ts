@@ -3,8 +3,7 @@ import { parseChoice } from "../../../lib/parse.ts";
 import { type RawSetting, invalidValue } from "../config.ts";
 import type { SettingKey } from "../settings.ts";
 import type { FlagName } from "./flags.ts";
-import type { EtcdInput } from "./sources.ts";
-import type { CLIENT_ALLOWED_CN } from "./yaml-file.ts";
+import type { CLIENT_ALLOWED_CN, EtcdInput } from "./sources.ts";
 
 /** A flag, or a setting that etcd has only in its file. */
 type Name = FlagName | typeof CLIENT_ALLOWED_CN;

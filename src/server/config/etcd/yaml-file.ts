@@ -4,10 +4,7 @@ import { lineAt } from "../../../lib/node-text.ts";
 import { nearestName } from "../../../lib/parse.ts";
 import { ConfigError, type RawSetting } from "../config.ts";
 import { etcdFlags } from "./flags.ts";
-import { type EtcdInput, normalizeValue } from "./sources.ts";
-
-/** A setting that etcd has only in the file. */
-export const CLIENT_ALLOWED_CN = "client-cert-allowed-cn";
+import { CLIENT_ALLOWED_CN, type EtcdInput, normalizeValue } from "./sources.ts";
 
 const TLS_KEYS = [
   "cert-file",

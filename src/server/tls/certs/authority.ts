@@ -1,5 +1,4 @@
 /** Creates a certificate authority, the certificates that it signs, and its revocation list. */
-import "reflect-metadata"; // Must be imported first, because the next module depends on it.
 import {
   AuthorityKeyIdentifierExtension,
   BasicConstraintsExtension,
@@ -14,7 +13,7 @@ import {
   X509CertificateGenerator,
   X509CrlGenerator,
   X509CrlReason,
-} from "@peculiar/x509";
+} from "./x509.ts";
 import { createPrivateKey, createPublicKey, KeyObject, randomBytes, webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import { DAY_MS } from "../validity.ts";

@@ -1,6 +1,5 @@
 /** Finds the certificates that a revocation list names. */
-import "reflect-metadata"; // Must be imported first, because the next module depends on it.
-import { PemConverter, X509Certificate, X509Crl } from "@peculiar/x509";
+import { PemConverter, X509Certificate, X509Crl } from "./x509.ts";
 import type { X509Certificate as NodeCertificate } from "node:crypto";
 import type { Validity } from "../validity.ts";
 

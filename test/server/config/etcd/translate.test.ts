@@ -9,21 +9,28 @@ import { etcdFlags } from "../../../../src/server/config/etcd/flags.ts";
 import {
   ignoredVariableWarnings,
   parseArguments,
+  withVariables,
 } from "../../../../src/server/config/etcd/sources.ts";
-import { translate, withEtcdFlags } from "../../../../src/server/config/etcd/translate.ts";
+import {
+  readInput,
+  translate,
+  withEtcdFlags,
+} from "../../../../src/server/config/etcd/translate.ts";
 import { SAVED_AS } from "../../../support/text-encodings.ts";
 import { temporaryFolder } from "../../bootstrap/data-dirs.ts";
 
 type Env = Record<string, string>;
 
+const flagsOf = (line: string) => parseArguments(line.split(" ").filter(Boolean)) ?? new Map();
+
 function run(line: string, env: Env = {}) {
-  return translate(parseArguments(line.split(" ").filter(Boolean)) ?? new Map(), env);
+  return translate(withVariables(flagsOf(line), env), env);
 }
 
-function fromFile(content: string | Buffer, line = "", env: Env = {}) {
+async function fromFile(content: string | Buffer, line = "", env: Env = {}) {
   const path = join(temporaryFolder(), "etcd.yml");
   writeFileSync(path, content);
-  return run(`--config-file=${path} ${line}`, env);
+  return translate(await readInput(flagsOf(`--config-file=${path} ${line}`), env), env);
 }
 
 function usedDirectory(): string {
@@ -196,8 +203,11 @@ test("certificates stay in use if only a metrics address or another member uses 
   });
 });
 
-test("enable-v2 in a variable or the file causes only a warning", () => {
-  for (const { warnings } of [run("", { ETCD_ENABLE_V2: "true" }), fromFile("enable-v2: true")]) {
+test("enable-v2 in a variable or the file causes only a warning", async () => {
+  for (const { warnings } of [
+    run("", { ETCD_ENABLE_V2: "true" }),
+    await fromFile("enable-v2: true"),
+  ]) {
     expect(warnings).toEqual([expect.stringContaining("is ignored. The v2 API is not supported")]);
   }
 });
@@ -302,8 +312,8 @@ peer-transport-security:
   allowed-cn: [y, z]
 `;
 
-  test.each(SAVED_AS)("is parsed when saved with %s", (_, save) => {
-    expect(fromFile(save(YAML))).toMatchObject({
+  test.each(SAVED_AS)("is parsed when saved with %s", async (_, save) => {
+    expect(await fromFile(save(YAML))).toMatchObject({
       warnings: [],
       config: {
         name: "no",
@@ -318,19 +328,19 @@ peer-transport-security:
     });
   });
 
-  test("the file overrides all flags and variables", () => {
-    const { config, warnings } = fromFile("max-wals: 5", "--name=a", { ETCD_NAME: "b" });
+  test("the file overrides all flags and variables", async () => {
+    const { config, warnings } = await fromFile("max-wals: 5", "--name=a", { ETCD_NAME: "b" });
     expect(config.name).toBe("default");
     expect(warnings).toEqual([expect.stringMatching(/^ignored, .*: --name, ETCD_NAME$/)]);
   });
 
-  test("keys that etcd ignores do not prevent startup", () => {
-    const { warnings } = fromFile("version: 3\npeer-transport-security:\n  ca-file: a");
+  test("keys that etcd ignores do not prevent startup", async () => {
+    const { warnings } = await fromFile("version: 3\npeer-transport-security:\n  ca-file: a");
     expect(warnings).toEqual([expect.stringContaining('unknown key "ca-file", which is ignored')]);
   });
 
-  test("a security key outside its block is applied, with a warning", () => {
-    const { config, warnings } = fromFile("auto-tls: true\nnmae: a");
+  test("a security key outside its block is applied, with a warning", async () => {
+    const { config, warnings } = await fromFile("auto-tls: true\nnmae: a");
     expect(config.autoTls).toBe(true);
     expect(warnings.join()).toMatch(/auto-tls .* belongs in .*"nmae".* did you mean name/);
   });
@@ -341,9 +351,9 @@ peer-transport-security:
     ["ETCD_NAME=a", 'must have entries of the form "key: value"'],
     ["name: {a: b}", "must be a value or a list of values"],
     ["discovery-config:\n  endpoints: [a]", "Discovery is not supported"],
-  ])("%j is refused", (text, expected) => {
-    expect(() => fromFile(text)).toThrow(InputError);
-    expect(() => fromFile(text)).toThrow(expected);
+  ])("%j is refused", async (text, expected) => {
+    await expect(fromFile(text)).rejects.toThrow(InputError);
+    await expect(fromFile(text)).rejects.toThrow(expected);
   });
 });
 

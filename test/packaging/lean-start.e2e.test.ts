@@ -1,0 +1,62 @@
+/** A node of the built program loads only the code that it uses. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { CliProcess } from "../cli/run.ts";
+import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { freePorts } from "../support/ports.ts";
+import { until } from "../support/until.ts";
+
+/** Paths in node_modules. The bundle names the origin of each module in a comment. */
+const DEFERRED = [
+  "@aws-sdk/",
+  "@opentelemetry/",
+  "@peculiar/",
+  "age-encryption/",
+  "ajv/",
+  "jose/",
+  "light-my-request/",
+  "msgpackr-extract/",
+  "pino-pretty/",
+  "semver/",
+  "undici/index.js",
+  "yaml/",
+];
+const FILES_MAX = 20;
+
+function recordingLoads(file: string) {
+  const code = `import { appendFileSync } from "node:fs";
+    import { registerHooks } from "node:module";
+    registerHooks({ load(url, context, next) {
+      if (url.startsWith("file:")) appendFileSync(${JSON.stringify(file)}, url + "\\n");
+      return next(url, context);
+    } });`;
+  return { NODE_OPTIONS: `--import="data:text/javascript,${encodeURIComponent(code)}"` };
+}
+
+test.each([
+  ["serve", (client, peer) => [`--client-listen=${client}`, `--peer-listen=${peer}`]],
+  [
+    "etcd",
+    (client, peer) => [
+      `--listen-client-urls=http://${client}`,
+      `--advertise-client-urls=http://${client}`,
+      `--listen-peer-urls=http://${peer}`,
+    ],
+  ],
+])("%s loads a few ASCII files, without the deferred packages", async (command, flagsFor) => {
+  const [client, peer] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+  const list = join(temporaryFolder(), "loaded");
+  const args = [command, `--data-dir=${temporaryFolder()}`, ...flagsFor(client, peer)];
+  const node = new CliProcess(args, { env: recordingLoads(list) });
+  onTestFinished(() => node.signal("SIGKILL"));
+  await until("the node is ready", () => (node.stdout + node.stderr).includes("ready to serve"));
+
+  const urls = new Set(readFileSync(list, "utf8").trim().split("\n"));
+  const code = [...urls].map((url) => readFileSync(new URL(url), "utf8")).join("\n");
+  const isLoaded = (path: string) => code.includes(`\n// node_modules/${path}`);
+  expect(isLoaded("fastify/")).toBe(true);
+  expect(DEFERRED.filter(isLoaded)).toEqual([]);
+  expect(code.match(/\P{ASCII}.*/u)?.[0]).toBeUndefined();
+  expect(urls.size).toBeLessThanOrEqual(FILES_MAX);
+});
