@@ -10,7 +10,12 @@ import { type PageQuery, prefixRange, type Query } from "../core/kv/mvcc/query.t
 import type { IncrementalRead, Page } from "../core/kv/mvcc/range.ts";
 import { type SuccessResult, resultBytes, type TxnResult } from "../core/kv/commands/result.ts";
 import type { KvStore } from "../core/kv/store.ts";
-import type { KeyValue, LeaseId, Metadata } from "../core/kv/mvcc/version.ts";
+import {
+  type KeyValue,
+  type LeaseId,
+  type Metadata,
+  VERSION_COPY_BYTES,
+} from "../core/kv/mvcc/version.ts";
 import type { RaftNode } from "../core/driver/node.ts";
 import type { Permissions } from "./auth/permissions.ts";
 import { type Call, type ReadCall, userOf } from "../net/request/call.ts";
@@ -22,7 +27,6 @@ import { ContentHash } from "./node-content-hash.ts";
 import { checkRevisionReadable } from "../net/request/revisions.ts";
 import { refusalError } from "./refusals.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
-import { VERSION_COPY_BYTES } from "../core/kv/mvcc/rows.ts";
 import { listMemoryBytes, WINDOW_BYTES, workingMemoryBytes } from "../net/request/limits.ts";
 import {
   reserveBeyondEstimate,

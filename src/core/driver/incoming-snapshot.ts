@@ -18,6 +18,14 @@ export interface SnapshotChunk {
   readonly data: Uint8Array;
 }
 
+/** A received chunk is read in parts of this size, one in each turn. */
+const READ_BYTES = 32 * 1024;
+
+/** `want` requests the chunk at `offset`. An offset at the end means the file is durable. */
+export type ChunkResponse =
+  | { readonly type: "want"; readonly offset: number }
+  | { readonly type: "refused"; readonly reason: "stale_term" | "not_wanted" | "no_space" };
+
 interface IncomingOptions {
   readonly disk: Disk;
   /** A file that nothing else uses. */
@@ -36,8 +44,10 @@ export class IncomingSnapshot {
   readonly isLoadedLater: boolean;
   /** The number of bytes received, which is the offset of the next chunk. */
   received = 0;
-  /** The last chunk is still being read, over several turns. */
+  /** The chunk that arrived last is still being read, over several turns. */
   isReading = false;
+  /** The responses to chunks that were resent while the state was being completed. */
+  readonly waiting: ((response: ChunkResponse) => void)[] = [];
   /** The snapshot's metadata, or null until the file's header has arrived. */
   meta: SnapshotMeta | null = null;
   private readonly disk: Disk;
@@ -72,17 +82,19 @@ export class IncomingSnapshot {
   }
 
   /**
-   * Reads the next part of the file, which must not change afterwards. Throws MalformedError if the
-   * file is damaged: then the snapshot must be discarded. Returns false if work remains after the
-   * last part: then call it again, without data.
+   * Reads the start of `data`, which must not change afterwards, and returns the rest. Call it with
+   * the rest while `isReading` is true. Throws MalformedError if the file is damaged: then the
+   * snapshot must be discarded.
    */
-  read(data: Uint8Array): boolean {
-    this.received += data.length;
+  read(data: Uint8Array): Uint8Array {
+    const [part, rest] = [data.subarray(0, READ_BYTES), data.subarray(READ_BYTES)];
+    this.received += part.length;
     if (this.received > this.first.bytes) throw new MalformedError("longer than announced");
-    this.scanner.push(data);
-    if (!this.isComplete) return true;
-    this.scanner.finish();
-    return this.isLoadedLater || this.restorer.finishSlice();
+    this.scanner.push(part);
+    if (this.isComplete) this.scanner.finish();
+    const hasWork = this.isComplete && !this.isLoadedLater && !this.restorer.finishSlice();
+    this.isReading = hasWork || rest.length > 0;
+    return rest;
   }
 
   /**

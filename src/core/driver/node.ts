@@ -16,9 +16,9 @@ import { snapshotBytes } from "../storage/snapshot-format.ts";
 import type { Wal } from "../storage/wal.ts";
 import { toApplyError } from "./apply-error.ts";
 import { CommitRecorder } from "./commit-recorder.ts";
-import type { SnapshotChunk } from "./incoming-snapshot.ts";
+import type { ChunkResponse, SnapshotChunk } from "./incoming-snapshot.ts";
 import { ReadBatches, type ReadDone, type ReadProof } from "./read-batches.ts";
-import type { ChunkResponse, SavedSnapshot, Snapshots } from "./snapshots.ts";
+import type { SavedSnapshot, Snapshots } from "./snapshots.ts";
 import { type Waiter, Waiters } from "./waiters.ts";
 
 /** The time limit for applying entries in one turn, so that heartbeats are not delayed. */

@@ -1,6 +1,6 @@
 /** Takes snapshots, sends them to other nodes, receives them, and repairs the disk with them. */
 import { assert, must } from "../../lib/assert.ts";
-import { MalformedError, catchMalformed } from "../../lib/bytes.ts";
+import { catchMalformed } from "../../lib/bytes.ts";
 import type { Core } from "../raft/core.ts";
 import { snapshotRetentionIndex } from "../raft/leader.ts";
 import type { Input, SnapshotTransfer } from "../raft/message.ts";
@@ -14,7 +14,7 @@ import type { Damage } from "../storage/scrub.ts";
 import { snapshotName, verifySnapshot } from "../storage/snapshot-files.ts";
 import type { SnapshotStore } from "../storage/snapshots.ts";
 import type { Wal } from "../storage/wal.ts";
-import { IncomingSnapshot, type SnapshotChunk } from "./incoming-snapshot.ts";
+import { type ChunkResponse, IncomingSnapshot, type SnapshotChunk } from "./incoming-snapshot.ts";
 import type { FrozenState, Restorer, StateMachine, Transport } from "./interfaces.ts";
 import {
   compactionIndex,
@@ -32,11 +32,6 @@ export interface SnapshotLimits extends SnapshotThresholds {
    */
   readonly liveLoadBytesMax?: number;
 }
-
-/** `want` requests the chunk at `offset`. An offset at the end means the file is durable. */
-export type ChunkResponse =
-  | { readonly type: "want"; readonly offset: number }
-  | { readonly type: "refused"; readonly reason: "stale_term" | "not_wanted" | "no_space" };
 
 /** A durable snapshot of this node. */
 export interface SavedSnapshot {
@@ -86,8 +81,6 @@ interface Healing {
   readonly done: () => void;
 }
 
-/** A received chunk is read in parts of this size, one in each turn. */
-const READ_BYTES = 32 * 1024;
 /** The backoff after a snapshot that did not fit on the disk. */
 const DISK_FULL_BACKOFF_MS = 10_000;
 const UNLIMITED = { bytes: Number.POSITIVE_INFINITY, entries: Number.POSITIVE_INFINITY };
@@ -278,37 +271,41 @@ export class Snapshots {
       this.beginReceiving(chunk);
     }
     const { incoming } = this;
+    // Until the state is complete, the end offset would tell the sender that it is installed.
+    if (incoming?.isComplete === true && incoming.isReading)
+      return void incoming.waiting.push(respond);
     const isNext = incoming !== null && !incoming.isReading && chunk.offset === incoming.received;
     if (!isNext || chunk.data.length === 0) {
       return respond({ type: "want", offset: incoming?.received ?? 0 });
     }
     const data = chunk.data.slice();
+    const respondToAll = (response: ChunkResponse): void => {
+      for (const each of [respond, ...incoming.waiting.splice(0)]) each(response);
+    };
     this.read(incoming, data, (isValid) => {
       if (!isValid && this.incoming === incoming) this.stopReceiving();
       // Another snapshot may have begun meanwhile.
-      if (this.incoming === incoming) this.keep({ ...chunk, data }, core, respond);
-      else respond({ type: "want", offset: this.incoming?.received ?? 0 });
+      if (this.incoming === incoming) this.keep({ ...chunk, data }, core, respondToAll);
+      else respondToAll({ type: "want", offset: this.incoming?.received ?? 0 });
     });
   }
 
   /**
    * Decodes a chunk, one slice per turn, because many small keys take long to decode. `done`
-   * receives false if the chunk is damaged.
+   * receives false if the chunk is damaged, or is no longer wanted.
    */
   private read(
     incoming: IncomingSnapshot,
     data: Uint8Array,
     done: (isValid: boolean) => void,
   ): void {
-    incoming.isReading = false;
-    try {
-      incoming.isReading = !incoming.read(data.subarray(0, READ_BYTES)) || data.length > READ_BYTES;
-    } catch (error) {
-      if (!(error instanceof MalformedError)) throw error;
-      return done(false);
-    }
-    if (!incoming.isReading) return done(true);
-    this.deps.defer(() => this.read(incoming, data.subarray(READ_BYTES), done));
+    if (this.isStopped) return;
+    let rest = data;
+    const isValid =
+      this.incoming === incoming &&
+      catchMalformed(() => void (rest = incoming.read(data))) === null;
+    if (isValid && incoming.isReading) this.deps.defer(() => this.read(incoming, rest, done));
+    else done(isValid);
   }
 
   /** Stores the chunk that was read, if this node still needs the snapshot. */
@@ -360,7 +357,10 @@ export class Snapshots {
     const restorer = machine.restorer();
     const name = snapshotName(meta);
     const onChunk = (chunk: Uint8Array) => restorer.feed(chunk);
-    const problem = catchMalformed(() => verifySnapshot(disk, name, { onChunk }));
+    const problem = catchMalformed(() => {
+      verifySnapshot(disk, name, { onChunk });
+      while (!restorer.finishSlice());
+    });
     // The old state is already freed, so the node must exit. The next start detects the damage.
     assert(problem === null, () => `${name} cannot be read: ${problem?.message}`);
     return restorer;

@@ -1,6 +1,5 @@
 /** The replicated state machine, which applies commands and serves reads. */
-import { AssertionError, assert } from "../../lib/assert.ts";
-import { MalformedError } from "../../lib/bytes.ts";
+import { assert } from "../../lib/assert.ts";
 import { type Guard, UNGUARDED } from "../../lib/guard.ts";
 import { activeAlarms } from "./alarms.ts";
 import { rangeResultOf, type RangeResult, select, type Selection } from "./mvcc/selection.ts";
@@ -9,7 +8,7 @@ import { authorizeCommand } from "./auth/authorize.ts";
 import { type AuthInfo, Users } from "./auth/users.ts";
 import { applyCommand } from "./commands/apply.ts";
 import { StateHash } from "./state-hash.ts";
-import { type Command, decodeCommand, decodeType, type Quota } from "./commands/command.ts";
+import { decodeCommitted, decodeType, type Quota } from "./commands/command.ts";
 import type { Change } from "./mvcc/deleted-range.ts";
 import { Digest } from "./digest.ts";
 import { withCopiedValues } from "./commands/copy-values.ts";
@@ -208,7 +207,7 @@ export class KvStore {
   hasRoom(bytes: Uint8Array): boolean {
     // Leases of deleted keys still count now, but are removed before the next command.
     if (!this.state.leases.isFullyDetached || hasAmpleSpace(this.state)) return true;
-    const given = decode(bytes);
+    const given = decodeCommitted(bytes);
     const isAuthored = given.type === "as";
     const command = isAuthored ? given.command : given;
     // Authorize first, because a quota error could reveal a key's size to an unauthorized client.
@@ -253,7 +252,7 @@ export class KvStore {
 
   /**
    * Runs a query on the current state without yielding. Returns null if the range has more than
-   * `keysMax` keys. 10,000 keys take about a millisecond.
+   * `keysMax` keys. 10,000 keys take a few milliseconds.
    */
   read(query: Query, keysMax: number): RangeResult | null {
     if (this.sumsOf(query).count > keysMax) return null;
@@ -368,7 +367,7 @@ export class KvStore {
     if (keepsSessions) users.tokens.dropExpired(time, FIXED_RULES.tokensDroppedMax);
     trimHistory(this.state);
     if (this.alarms.length > 0) this.state.alarms = activeAlarms(this.alarms, this, time);
-    const command = decode(bytes);
+    const command = decodeCommitted(bytes);
     const result = applyCommand(this.state, command, time);
     this.operations.add(command, result);
     this.timeline.note(time, this.revision);
@@ -456,6 +455,7 @@ export class KvStore {
   clear(): void {
     const keyspace = new Keyspace(1, this.keyspace.bulkDeleteThreshold);
     const responses = new IdempotencyTable();
+    this.keyspace.onReplaced();
     this.state = { ...this.state, keyspace, leases: new Leases(), responses };
   }
 
@@ -465,6 +465,7 @@ export class KvStore {
   restorer(): SnapshotReader {
     const { bulkDeleteThreshold } = this.keyspace;
     return new SnapshotReader((state, { time, commands, hash }) => {
+      this.keyspace.onReplaced();
       this.state = state;
       this.time = time;
       this.hash = new StateHash({ commands, hash });
@@ -487,14 +488,5 @@ export class KvStore {
   private notify(change: StoreChange): void {
     for (const listener of this.listeners.keys())
       this.guard.contained("a listener", () => listener(change));
-  }
-}
-
-function decode(bytes: Uint8Array): Command {
-  try {
-    return decodeCommand(bytes);
-  } catch (cause) {
-    if (!(cause instanceof MalformedError)) throw cause;
-    throw new AssertionError(`a committed command cannot be read: ${cause.message}`, { cause });
   }
 }

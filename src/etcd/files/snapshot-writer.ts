@@ -8,8 +8,8 @@ import { createHash } from "node:crypto";
 import { lacksBcrypt } from "../../core/kv/auth/password-hash.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
 import type { FrozenFields, FrozenStore, KeysView } from "../../core/kv/snapshot/writer.ts";
-import { BTree, compareKeys } from "../../core/kv/mvcc/tree.ts";
-import { hasImportedMetadata, isLive, type Version } from "../../core/kv/mvcc/version.ts";
+import { VersionsByRevision } from "../../core/kv/mvcc/by-revision.ts";
+import { hasImportedMetadata, isLive } from "../../core/kv/mvcc/version.ts";
 import { byteStringToBytes } from "../../lib/bytes.ts";
 import { authDataOf, authRecordsOf, roleRecordOf, userRecordOf } from "./auth-records.ts";
 import { type NewRecord, type NewRecords, boltRecord, writeBolt } from "./bolt-writer.ts";
@@ -25,8 +25,8 @@ const NAMED_USERS_MAX = 10;
 const EMPTY_BUCKETS = ["alarm", "cluster", "members", "members_removed"];
 
 interface Plan {
-  /** The key versions that precede the history, by revision. Each is a copy without its value. */
-  readonly bases: BTree<Version, undefined>;
+  /** The key versions that precede the history. */
+  readonly bases: VersionsByRevision;
   /** For some keys, the revision before which their records are left out. */
   readonly cuts: ReadonlyMap<Key, number>;
   readonly compactRevision: number;
@@ -80,12 +80,12 @@ export function passwordWarning({ users }: FrozenFields): string | null {
  * history before it is marked as compacted.
  */
 function* planOf(view: KeysView): Generator<Uint8Array, Plan> {
-  const bases = new BTree<Version, undefined>(undefined, byRevision);
+  const bases = new VersionsByRevision();
   const cuts = new Map<Key, number>();
   let { compactRevision } = view;
   let steps = 0;
   for (const step of view.baseVersions()) {
-    if (typeof step === "object") bases.set(step, undefined);
+    if (typeof step === "object") bases.add(step);
     if (step === "pause" || ++steps % PAUSE_STEPS === 0) yield PAUSE;
   }
   let hasDeleted = false;
@@ -102,14 +102,10 @@ function* planOf(view: KeysView): Generator<Uint8Array, Plan> {
   return { bases, cuts, compactRevision };
 }
 
-function byRevision(a: Version, b: Version): number {
-  return a.modRevision - b.modRevision || compareKeys(a.key, b.key);
-}
-
 function* keyRecords(view: KeysView, { bases, cuts }: Plan): NewRecords {
   let revision = 1;
   let position = 0;
-  for (const changes of [bases.keys(), view.changes()]) {
+  for (const changes of [bases, view.changes()]) {
     for (const change of changes) {
       if (cuts.size > 0 && change.modRevision < (cuts.get(change.key) ?? 0)) {
         yield null;

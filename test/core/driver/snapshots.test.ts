@@ -2,11 +2,8 @@
 import { beforeEach, expect, test } from "vitest";
 import { must } from "../../../src/lib/assert.ts";
 import { Prng } from "../../support/prng.ts";
-import {
-  type ChunkResponse,
-  type SnapshotDeps,
-  Snapshots,
-} from "../../../src/core/driver/snapshots.ts";
+import { type SnapshotDeps, Snapshots } from "../../../src/core/driver/snapshots.ts";
+import type { ChunkResponse } from "../../../src/core/driver/incoming-snapshot.ts";
 import { becomeLeader } from "../../../src/core/raft/leader.ts";
 import { configurationOf } from "../../../src/core/raft/membership.ts";
 import type { Input } from "../../../src/core/raft/message.ts";
@@ -66,6 +63,8 @@ let headroom: { canSave: boolean; shouldSave: boolean };
 let state: string[];
 let heldBytes: number;
 let puts: number;
+/** The slices of work that follow the last chunk of a snapshot. */
+let slicesLeft: number;
 /** The calls made to the state machine. */
 let calls: string[];
 
@@ -80,6 +79,7 @@ beforeEach(() => {
   ownChunks = [text("own")];
   heldBytes = 0;
   puts = 0;
+  slicesLeft = 0;
   calls = [];
   headroom = { canSave: true, shouldSave: false };
   deps = {
@@ -104,7 +104,7 @@ beforeEach(() => {
             calls.push("feed");
             chunks.push(new TextDecoder().decode(chunk));
           },
-          finishSlice: () => true,
+          finishSlice: () => --slicesLeft < 0,
           commit: () => {
             state = chunks;
           },
@@ -217,6 +217,39 @@ test("a large chunk is decoded over several event loop turns, and duplicates are
   expect(responses).toEqual([{ type: "want", offset: data.length }]);
   expect(rig.disk.read(snapshotName(meta(5, 1)))).toEqual(data);
 });
+
+/** Sends a whole snapshot whose state takes three more turns, and collects the responses. */
+function sendSlowSnapshot(name: string, responses: ChunkResponse[]): number {
+  const data = peerSnapshotFile();
+  const chunk = { from: n2, term: asTerm(1), name, bytes: data.length, offset: 0, data };
+  snapshots.receive(chunk, raft.core, (response) => responses.push(response));
+  return data.length;
+}
+
+test("a chunk that is resent while the state is completed waits until the file is durable", () => {
+  const responses: ChunkResponse[] = [];
+  slicesLeft = 3;
+  const bytes = sendSlowSnapshot("s", responses);
+  sendSlowSnapshot("s", responses);
+  while (deferred.length > 0) deferred.shift()();
+  expect(responses).toEqual([]);
+  rig.scheduler.settle();
+  expect(responses).toEqual([0, 1].map(() => ({ type: "want", offset: bytes })));
+  expect(rig.disk.list()).toContain(snapshotName(meta(5, 1)));
+});
+
+test.each(["stops", "receives another snapshot"])(
+  "a state is not completed if the node %s",
+  (event) => {
+    slicesLeft = 3;
+    sendSlowSnapshot("s", []);
+    if (event === "stops") snapshots.stop();
+    else sendSlowSnapshot("other", []);
+    const before = slicesLeft;
+    deferred.shift()();
+    expect(slicesLeft).toBe(before);
+  },
+);
 
 test("a damaged snapshot is discarded, and leaves no file", () => {
   const file = peerSnapshotFile();

@@ -137,7 +137,8 @@ const OTHER_NUMBERS = {
     "mvcc/slab-store.ts: IN_PLACE_BUFFER_BYTES_MIN UNUSED_BYTES_MIN UNUSED_RATIO_MAX",
     "mvcc/reclaimer.ts: STEP_ROWS STEP_BYTES",
     "mvcc/row-sort.ts: FEW_ROWS SLICE_ROWS BUCKETS",
-    "mvcc/rows.ts: COPIED_KEY_BYTES_MAX VERSION_COPY_BYTES",
+    "mvcc/rows.ts: COPIED_KEY_BYTES_MAX",
+    "mvcc/version.ts: VERSION_COPY_BYTES",
   ],
   "the layout of rows in memory": [
     "mvcc/row-pages.ts: ROW_WORDS PAGE_BITS PAGE_ROWS FIRST_PAGE_ROWS KIND FREE NEXT_FREE",

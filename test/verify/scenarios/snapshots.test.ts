@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { coreOf, type SimNode } from "../sim/sim-node.ts";
 import { must } from "../../../src/lib/assert.ts";
-import type { ChunkResponse } from "../../../src/core/driver/snapshots.ts";
+import type { ChunkResponse } from "../../../src/core/driver/incoming-snapshot.ts";
 import { sized } from "../../support/sized.ts";
 import { Cluster } from "./harness.ts";
 

@@ -3,8 +3,7 @@
  * link can be cut, stalled or saturated.
  */
 import type { Transport } from "../../../src/core/driver/interfaces.ts";
-import type { SnapshotChunk } from "../../../src/core/driver/incoming-snapshot.ts";
-import type { ChunkResponse } from "../../../src/core/driver/snapshots.ts";
+import type { ChunkResponse, SnapshotChunk } from "../../../src/core/driver/incoming-snapshot.ts";
 import type { Message } from "../../../src/core/raft/message.ts";
 import type { NodeId, Term } from "../../../src/core/raft/types.ts";
 import type { Sender } from "../../../src/net/peer/identity.ts";

@@ -440,3 +440,13 @@ function decodeChange(source: ByteReader, flags: number): Change {
   const returnPrevious = (flags & RETURN_PREVIOUS) !== 0;
   return { key: decodeKey(source), conditions, returnPrevious };
 }
+
+/** Throws AssertionError for invalid bytes, because no node may skip a committed command. */
+export function decodeCommitted(bytes: Uint8Array): Command {
+  try {
+    return decodeCommand(bytes);
+  } catch (cause) {
+    if (!(cause instanceof MalformedError)) throw cause;
+    throw new AssertionError(`a committed command cannot be read: ${cause.message}`, { cause });
+  }
+}

@@ -6,7 +6,7 @@
 import { MalformedError } from "../../../lib/bytes.ts";
 import { DeletedRange, type DeleteOptions } from "./deleted-range.ts";
 import type { History } from "./history.ts";
-import { FIRST_KEY, type Key } from "./key.ts";
+import type { Key } from "./key.ts";
 import type { KeyIndex } from "./key-index.ts";
 import type { IncrementalRead } from "./range.ts";
 import { NO_ROW, type Row } from "./row-pages.ts";
@@ -28,6 +28,10 @@ interface Run extends DeleteOptions {
   readonly first: Row;
   last: Row;
   lastKey: Key;
+}
+
+interface LongRun {
+  readonly run: Run;
   /** Receives the deleted versions. */
   readonly tree: VersionTree<LiveVersion>;
 }
@@ -38,7 +42,7 @@ export class BulkLoad {
   private lastBase = NO_ROW;
   private run: Run | null = null;
   /** The long runs of each revision. */
-  private readonly runs = new Map<number, Run[]>();
+  private readonly runs = new Map<number, LongRun[]>();
 
   constructor(target: Target) {
     this.target = target;
@@ -55,16 +59,16 @@ export class BulkLoad {
     const row = rows.add(change);
     if (change.stored !== null) return;
     const { key, modRevision: revision, expired = false } = change;
-    const isNext = this.run?.last === row - 1 && this.run.lastKey < key;
-    if (!isNext || this.run?.revision !== revision || this.run.expired !== expired) {
-      const tree = new VersionTree<LiveVersion>(rows);
-      this.run = { revision, expired, first: row, last: row, lastKey: FIRST_KEY, tree };
+    let { run } = this;
+    const isNext = run?.last === row - 1 && run.revision === revision && run.expired === expired;
+    if (run === null || !isNext || key <= run.lastKey) {
+      run = this.run = { revision, expired, first: row, last: row, lastKey: key };
     }
-    const { run } = this;
     run.last = row;
     run.lastKey = key;
     if (run.last - run.first !== bulkDeleteThreshold) return;
-    this.runs.set(revision, [...(this.runs.get(revision) ?? []), run]);
+    const long = { run, tree: new VersionTree<LiveVersion>(rows) };
+    this.runs.set(revision, [...(this.runs.get(revision) ?? []), long]);
   }
 
   /**
@@ -95,9 +99,9 @@ export class BulkLoad {
     if (!rows.isLive(row) && !rows.isLive(previous)) {
       throw new MalformedError("a delete of a key that is not there");
     }
-    const run = this.runWith(row);
-    if (run !== undefined) {
-      run.tree.append(previous);
+    const long = this.runWith(row);
+    if (long !== undefined) {
+      long.tree.append(previous);
       return NO_ROW;
     }
     rows.link(row, previous);
@@ -108,17 +112,17 @@ export class BulkLoad {
   /** Appends a change to the history. A bulk deletion replaces the tombstones of its run. */
   private record(row: Row): void {
     const { rows, index, history } = this.target;
-    const run = this.runWith(row);
-    if (run === undefined) return history.append(row);
+    const long = this.runWith(row);
+    if (long === undefined) return history.append(row);
     rows.free(row);
-    if (row !== run.first) return;
-    const range = new DeletedRange(run, run.tree);
+    if (row !== long.run.first) return;
+    const range = new DeletedRange(long.run, long.tree);
     index.addRange(range);
     history.append(range);
   }
 
-  private runWith(row: Row): Run | undefined {
+  private runWith(row: Row): LongRun | undefined {
     const runs = this.runs.get(this.target.rows.modRevisionOf(row));
-    return runs?.find(({ first, last }) => first <= row && row <= last);
+    return runs?.find(({ run }) => run.first <= row && row <= run.last);
   }
 }

@@ -4,7 +4,7 @@ import { type Change, DeletedRange } from "./deleted-range.ts";
 import { FIXED_RULES } from "../rules.ts";
 import { NO_ROW, type Row } from "./row-pages.ts";
 import type { Rows } from "./rows.ts";
-import { isLive, type Version, VERSION_BYTES, versionBytes } from "./version.ts";
+import { VERSION_BYTES } from "./version.ts";
 
 /** Changes per block. Blocks keep appending and dropping cheap at any length. */
 const BLOCK = 1024;
@@ -121,7 +121,7 @@ export class History {
     }
   }
 
-  /** The `bytesOfChange` of a change, and the number of versions that it counts. */
+  /** The size and number of the versions that a change replaces, and of its tombstones. */
   private replacedBy(change: StoredChange): { bytes: number; versions: number } {
     if (change instanceof DeletedRange) return { bytes: change.bytes, versions: 2 * change.count };
     const { rows } = this;
@@ -175,11 +175,4 @@ export class History {
   private revisionOf(change: StoredChange): number {
     return change instanceof DeletedRange ? change.modRevision : this.rows.modRevisionOf(change);
   }
-}
-
-/** The size of the version that a change replaces, plus that of its tombstone. */
-export function bytesOfChange(change: Version): number {
-  const { prev } = change;
-  const bytes = prev !== null && isLive(prev) ? versionBytes(prev) : 0;
-  return isLive(change) ? bytes : bytes + versionBytes(change);
 }

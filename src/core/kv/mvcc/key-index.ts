@@ -78,7 +78,7 @@ export class KeyIndex {
     return this.lastLive;
   }
 
-  /** The live keys in `[start, end)`, in order. The iterator is valid until the next change. */
+  /** The live keys in `[start, end)`, in order. Valid until the next change or purge. */
   liveFrom(start: Key, end: Key | null = null): IterableIterator<LiveVersion> {
     return this.live.from(start, end);
   }
@@ -101,7 +101,7 @@ export class KeyIndex {
 
   /**
    * For each key that may have existed at `revision`, the version to pass to `asOf`. Valid until
-   * the next change.
+   * the next change or purge.
    */
   scan({ start, end, isReverse, since }: Scan, revision: number): Versions {
     const walk = (part: Pick<VersionTree<Version>, "before" | "from">, after: number) =>

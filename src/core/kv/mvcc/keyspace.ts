@@ -15,9 +15,10 @@ import type { KeyRange } from "./query.ts";
 import type { IncrementalRead } from "./range.ts";
 import { type IsSending, Reclaimer } from "./reclaimer.ts";
 import type { Row } from "./row-pages.ts";
-import { DERIVED, type NewVersion, Rows } from "./rows.ts";
+import { type NewVersion, Rows } from "./rows.ts";
 import type { Aggregates } from "./tree-node.ts";
 import {
+  DERIVED,
   isLive,
   type LeaseId,
   type LiveVersion,
@@ -126,7 +127,7 @@ export class Keyspace {
     return this.index.liveOf(key);
   }
 
-  /** Iterates over the live keys from `start`, in order. Valid until the next change. */
+  /** Iterates over the live keys from `start`, in order. Valid until the next change or purge. */
   liveFrom(start: Key): Iterable<LiveVersion> {
     return this.index.liveFrom(start);
   }
@@ -260,6 +261,12 @@ export class Keyspace {
 
   onLogCompacted(): void {
     this.rows.slabs.onLogCompacted();
+  }
+
+  /** Called when this keyspace is replaced. A slow client must not keep it in memory. */
+  onReplaced(): void {
+    // Only the readers of views follow `prev` of a copy from an earlier slice.
+    if (this.views.length === 0) this.rows.detachCopies();
   }
 
   /** Returns a point-in-time view, which stays valid until `release`. */

@@ -228,7 +228,7 @@ export function* scan(
     const prefix = isListed && grouping !== null ? commonPrefix(key, grouping) : null;
     let steps = isListed ? visit(version, prefix) : 0;
     if (steps === null) return isReverse ? end : start;
-    steps += modRevision > revision ? CHANGED_KEY_STEPS : 1;
+    steps += stepsForBytes(key.length) + (modRevision > revision ? CHANGED_KEY_STEPS : 1);
     if (prefix !== null) steps += index.treeCountAt(revision);
     if (isReverse) end = prefix ?? key;
     else {

@@ -76,11 +76,10 @@ export class Reclaimer {
    * less than `steps` if no work remains.
    */
   tidy(steps: number, isSending: IsSending): number {
-    const [range] = this.ranges;
-    if (range !== undefined && !isSending(range.modRevision)) {
+    for (let [range] = this.ranges; range !== undefined; [range] = this.ranges) {
+      if (isSending(range.modRevision)) break;
       this.unreachable.push(range.rows());
       this.ranges.shift();
-      return 1 + this.tidy(steps - 1, isSending);
     }
     let done = 0;
     while (done < steps) {

@@ -10,13 +10,7 @@ import type { Key } from "./key.ts";
 import { KIND, NO_ROW, type Page, type Row, RowPages, wordOf } from "./row-pages.ts";
 import { SlabValue } from "./slab.ts";
 import { EMPTY, SlabStore } from "./slab-store.ts";
-import {
-  type CreationMetadata,
-  type LeaseId,
-  storedValueBytes,
-  type Version,
-  VERSION_BYTES,
-} from "./version.ts";
+import { DERIVED, type LeaseId, storedValueBytes, type Version, VERSION_BYTES } from "./version.ts";
 
 /** The kinds of rows. */
 const LIVE = 1;
@@ -41,15 +35,19 @@ const TWO_32 = 2 ** 32;
 /** A lease id is a safe integer if its high word is less. */
 const SAFE_HIGH_WORD = 2 ** 21;
 /** A copy holds a longer key as a reference, so that the memory of a copy is bounded. */
-const COPIED_KEY_BYTES_MAX = 96;
-/** The approximate memory of a copy with a key of that length. */
-export const VERSION_COPY_BYTES = 256;
+const COPIED_KEY_BYTES_MAX = 128;
 
 export type NewVersion = Omit<Version, "prev">;
+
+interface Handle {
+  rows: Rows | null;
+}
 
 export class Rows {
   readonly pages = new RowPages();
   readonly slabs = new SlabStore();
+  /** Copies reach the rows through this, so that `detachCopies` can end that. */
+  handle: Handle = { rows: this };
 
   /** Stores a version without a predecessor. The value must never be modified afterwards. */
   add({ key, stored, version, createRevision, modRevision, lease, expired }: NewVersion): Row {
@@ -90,6 +88,12 @@ export class Rows {
   /** Returns a copy. Pass the key if it is at hand. */
   read(row: Row, key?: Key): Version {
     return new VersionCopy(this, row, key);
+  }
+
+  /** Keeps the existing copies from holding these rows in memory. Their `prev` becomes null. */
+  detachCopies(): void {
+    this.handle.rows = null;
+    this.handle = { rows: this };
   }
 
   keyOf(row: Row): Key {
@@ -217,10 +221,7 @@ export class Rows {
   }
 }
 
-/** The metadata of a tombstone, and of a put that `Rows.link` completes. */
-export const DERIVED: CreationMetadata = { version: 0, createRevision: 0 };
-
-class VersionCopy implements Version {
+export class VersionCopy implements Version {
   readonly stored: SlabValue | null;
   readonly version: number;
   readonly createRevision: number;
@@ -228,7 +229,7 @@ class VersionCopy implements Version {
   readonly lease: LeaseId | undefined;
   readonly expired: true | undefined;
   readonly #key: Key | SlabValue;
-  readonly #rows: Rows;
+  readonly #handle: Handle;
   readonly #row: Row;
 
   constructor(rows: Rows, row: Row, key?: Key | SlabValue) {
@@ -243,7 +244,7 @@ class VersionCopy implements Version {
     this.expired = kind === EXPIRED ? true : undefined;
     const kept = key ?? bytesAt(rows.slabs, page, at + KEY);
     this.#key = typeof kept === "string" || kept.length > COPIED_KEY_BYTES_MAX ? kept : keyIn(kept);
-    this.#rows = rows;
+    this.#handle = rows.handle;
     this.#row = row;
   }
 
@@ -252,11 +253,19 @@ class VersionCopy implements Version {
   }
 
   get prev(): Version | null {
-    const [rows, row] = [this.#rows, this.#row];
+    const place = VersionCopy.placeOf(this);
+    if (place === null) return null;
+    const previous = place.rows.previousOf(place.row);
+    return previous === NO_ROW ? null : new VersionCopy(place.rows, previous, this.#key);
+  }
+
+  /** The row of a copy. Null for any other version, and if the row was freed. */
+  static placeOf(version: Version): { readonly rows: Rows; readonly row: Row } | null {
+    if (!(#handle in version)) return null;
+    const [rows, row] = [version.#handle.rows, version.#row];
+    if (rows === null || !rows.pages.isInUse(row)) return null;
     // If the row was used again, it has a later revision, or it was moved and has no predecessor.
-    const isSame = rows.pages.isInUse(row) && rows.modRevisionOf(row) === this.modRevision;
-    const previous = isSame ? rows.previousOf(row) : NO_ROW;
-    return previous === NO_ROW ? null : new VersionCopy(rows, previous, this.#key);
+    return rows.modRevisionOf(row) === version.modRevision ? { rows, row } : null;
   }
 }
 

@@ -1,10 +1,9 @@
 /** Measures the space that the children of a prefix use. */
-import { bytesOfChange } from "./history.ts";
 import { type Key, keyAfter, prefixEnd } from "./key.ts";
 import type { KeyIndex } from "./key-index.ts";
 import { type IncrementalRead, SliceBudget } from "./range.ts";
 import { compareKeys } from "./tree.ts";
-import { versionBytes, type Version } from "./version.ts";
+import { isLive, versionBytes, type Version } from "./version.ts";
 
 /** Sizes are in the units of `versionBytes`. */
 export interface Usage {
@@ -141,6 +140,13 @@ class HistoryCursor {
     }
     return bytes;
   }
+}
+
+/** What a change adds to the history: the version that it replaces, and its tombstone. */
+function bytesOfChange(change: Version): number {
+  const { prev } = change;
+  const bytes = prev !== null && isLive(prev) ? versionBytes(prev) : 0;
+  return isLive(change) ? bytes : bytes + versionBytes(change);
 }
 
 /** Totals a prefix, and keeps its largest children in memory that depends only on the limit. */

@@ -22,7 +22,7 @@ export interface RangeRemoval extends Span {
   readonly lease: LeaseId | null;
 }
 
-/** Rows in bytewise key order, which are read as `V`. Iterators are valid until the next change. */
+/** Rows in key order, which are read as `V`. Iterators are valid until a change or purge. */
 export class VersionTree<V extends Version> {
   private readonly table: Rows;
   private owner: Owner;

@@ -55,12 +55,18 @@ export type LiveVersion = Version & { readonly stored: StoredValue };
  */
 export const VERSION_BYTES = FIXED_RULES.versionBytes;
 
+/** The approximate memory of a version that was read from a keyspace, without its value. */
+export const VERSION_COPY_BYTES = 256;
+
 export function isLive(version: Version): version is LiveVersion {
   return version.stored !== null;
 }
 
 /** Metadata that is normally derived from the previous version. An import can override it. */
 export type CreationMetadata = Pick<Metadata, "version" | "createRevision">;
+
+/** The metadata of a tombstone, and of a new put whose previous version is not known yet. */
+export const DERIVED: CreationMetadata = { version: 0, createRevision: 0 };
 
 /** Whether an import set the version or create revision. `prev` must not be purged yet. */
 export function hasImportedMetadata({

@@ -21,7 +21,6 @@ import {
 import { type Key, VALUE_BYTES_MAX } from "../mvcc/key.ts";
 import { Keyspace } from "../mvcc/keyspace.ts";
 import { type IncrementalRead, runToCompletion, SliceBudget } from "../mvcc/range.ts";
-import { DERIVED } from "../mvcc/rows.ts";
 import { RevisionTimes, type StoredAs } from "../mvcc/revision-times.ts";
 import { LeasedKeys, Leases } from "../leases.ts";
 import { decodeKey as readKey } from "../mvcc/query.ts";
@@ -59,7 +58,7 @@ import {
   USERS,
 } from "./writer.ts";
 import { isIdempotencyKey } from "../commands/validate.ts";
-import type { LeaseId, CreationMetadata } from "../mvcc/version.ts";
+import { type LeaseId, type CreationMetadata, DERIVED } from "../mvcc/version.ts";
 
 /** A full chunk of small records is one slice of work. */
 const STEP_BYTES = 8;

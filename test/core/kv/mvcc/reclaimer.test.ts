@@ -5,6 +5,7 @@ import { PAGE_ROWS } from "../../../../src/core/kv/mvcc/row-pages.ts";
 import { Rows } from "../../../../src/core/kv/mvcc/rows.ts";
 import { runToCompletion } from "../../../../src/core/kv/mvcc/range.ts";
 import { KvStore } from "../../../../src/core/kv/store.ts";
+import { etcdSnapshot } from "../../../../src/etcd/files/snapshot-writer.ts";
 import { memoryInUse } from "../../../support/memory-in-use.ts";
 import { Prng } from "../../../support/prng.ts";
 import { sized } from "../../../support/sized.ts";
@@ -84,6 +85,32 @@ test.each([1, 4_096])("a copy with a key of %i bytes outlives its row", (length)
   // These changes use the freed rows again, and have predecessors.
   for (let at = 0; at < 10; at++) apply(store, put("other", "three"));
   expect([copy.key, byteString(copy.stored.bytes), copy.prev]).toEqual([name, "two", null]);
+});
+
+test("a copy does not keep a state in memory that was cleared", () => {
+  const store = new KvStore();
+  const empty = memoryInUse();
+  const names = Array.from({ length: 1_000 }, (_, at) => `k/${at}`);
+  putAll(store, names, "v".repeat(20_000));
+  const [copy] = store["keyspace"].liveFrom(key(""));
+  store.clear();
+  expect(memoryInUse() - empty).toBeLessThan(10_000_000);
+  expect([copy.key, copy.prev]).toEqual(["k/0", null]);
+});
+
+test("an etcd snapshot keeps no copy of each key while it is written", () => {
+  const store = new KvStore();
+  const count = 50_000;
+  putAll(
+    store,
+    Array.from({ length: count }, (_, at) => `k/${at}`),
+  );
+  compactAll(store);
+  const before = memoryInUse();
+  const pieces = etcdSnapshot(store.freeze());
+  while (pieces.next().value.length === 0);
+  expect((memoryInUse() - before) / count).toBeLessThan(100);
+  expect([...pieces].length).toBeGreaterThan(0);
 });
 
 /** A reader that is interrupted after each step, and what it would return without interruptions. */

@@ -71,8 +71,8 @@ export const ranges: readonly Mutation[] = [
     edits: [
       {
         file: "src/core/kv/mvcc/bulk-load.ts",
-        from: "this.run?.revision !== revision ||",
-        to: "this.run === null ||",
+        from: " && run.revision === revision",
+        to: "",
       },
     ],
     tests,

@@ -49,8 +49,8 @@ export const rows: readonly Mutation[] = [
     edits: [
       {
         file: "src/core/kv/mvcc/rows.ts",
-        from: " && rows.modRevisionOf(row) === this.modRevision;",
-        to: ";",
+        from: "rows.modRevisionOf(row) === version.modRevision ?",
+        to: "row > 0 ?",
       },
     ],
     tests,
