@@ -1,7 +1,8 @@
 /**
  * Returns memory to the operating system when a node becomes idle. V8 collects only while it
  * allocates, so an idle node would keep the memory of a compaction or a burst of requests.
- * Shrinking the heap stops the node for 30 to 150 ms, so it waits for a pause in reads and writes.
+ * Shrinking the heap stops the node for 30 to 150 ms, and discards optimized code, which halves the
+ * rate of the next burst. So it waits for a long pause in reads and writes.
  */
 
 export interface IdleCollectorDeps {
@@ -22,6 +23,8 @@ export const IDLE_CHECK_INTERVAL_MS = 1_000;
 const BUSY_MS = 200;
 /** A collection waits for this many idle intervals, so that it does not delay the next burst. */
 export const IDLE_CHECKS = 10;
+/** The heap shrinks after this many further idle intervals. */
+export const SHRINK_CHECKS = 60;
 /** Some nodes are never idle. They collect after this many intervals of light load. */
 export const LIGHT_LOAD_CHECKS = 60;
 /** A collection must be able to free this much, and this share of the data. */
@@ -34,7 +37,7 @@ export class IdleCollector {
   #operations = 0;
   #idleChecks = 0;
   #lightLoadChecks = 0;
-  /** Whether the last collection ran under load, and so left the heap at its size. */
+  /** Whether the last collection left the heap at its size. */
   #isShrinkDue = false;
   #dataBytes = 0;
   /** The estimated garbage since the last collection. */
@@ -62,12 +65,13 @@ export class IdleCollector {
     this.#lightLoadChecks = isWorthwhile && !isBusy ? this.#lightLoadChecks + 1 : 0;
     this.#idleChecks = isQuiet && (isWorthwhile || this.#isShrinkDue) ? this.#idleChecks + 1 : 0;
     this.#operations = operations;
-    const isIdle = this.#idleChecks >= IDLE_CHECKS;
+    const shrinksHeap = this.#idleChecks >= SHRINK_CHECKS;
+    const isIdle = shrinksHeap || (isWorthwhile && this.#idleChecks >= IDLE_CHECKS);
     if (!isIdle && this.#lightLoadChecks < LIGHT_LOAD_CHECKS) return;
     this.#garbageBytes = 0;
     this.#idleChecks = 0;
     this.#lightLoadChecks = 0;
-    this.#isShrinkDue = !isIdle;
-    deps.collect({ shrinksHeap: isIdle });
+    this.#isShrinkDue = !shrinksHeap;
+    deps.collect({ shrinksHeap });
   }
 }

@@ -28,6 +28,13 @@ const EXTERNAL_GROWTH = 0.12;
 const GROWTH_SHARE = 1 / 32;
 const SMALL_GROWTH_BYTES_MAX = 96 * 1024 * 1024;
 const ACCOUNTED = "--external-memory-accounted-in-global-limit";
+/**
+ * An idle node has no live requests, so a collection would drop their hidden classes, and with them
+ * the optimized code. V8 ignores this flag when it shrinks the heap.
+ */
+const KEEPS_CLASSES = "--retain-maps-for-n-gc=100";
+/** V8 shrinks an idle heap after 8 seconds. This makes it wait as long as idle-collector.ts. */
+const SHRINKS_LATE = "--memory-reducer-delay-ms=60000";
 
 interface Collection extends PerformanceNodeEntry {
   readonly detail: { readonly kind: number };
@@ -103,6 +110,8 @@ export function setV8Flags(): void {
     for (const flag of gcFlags(process.versions.v8, getHeapStatistics())) setFlagsFromString(flag);
   };
   set();
+  setFlagsFromString(KEEPS_CLASSES);
+  if (isAtLeast(process.versions.v8, 14, 6)) setFlagsFromString(SHRINKS_LATE);
   const observer = new PerformanceObserver((list) => {
     const kinds = (list.getEntries() as Collection[]).map(({ detail }) => detail.kind);
     if (kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) set();

@@ -5,6 +5,7 @@ import {
   IDLE_CHECKS,
   IdleCollector,
   LIGHT_LOAD_CHECKS,
+  SHRINK_CHECKS,
 } from "../../../src/server/process/idle-collector.ts";
 import { startCollection } from "../../../src/server/process/v8-flags.ts";
 import { eventually } from "../../support/until.ts";
@@ -40,22 +41,26 @@ test("a compaction triggers one garbage collection once the node is idle", () =>
   expect(run(100, { activeMs: 900 })).toBe(0);
   expect(run(IDLE_CHECKS - 1)).toBe(0);
   expect(run(1)).toBe(1);
-  expect(run(100)).toBe(1);
+  expect(run(SHRINK_CHECKS - 1)).toBe(1);
 });
 
-test("a burst of requests is followed by one garbage collection", () => {
-  const { run } = nodeWith(200 * MIB);
+test("a burst of requests is followed by one collection, and later the heap shrinks", () => {
+  const { node, run } = nodeWith(200 * MIB);
   expect(run(10, { activeMs: 900, allocated: 10 * MIB })).toBe(0);
-  expect(run(100)).toBe(1);
+  run(IDLE_CHECKS + SHRINK_CHECKS - 1);
+  expect(node.collections).toEqual([{ shrinksHeap: false }]);
+  run(1_000);
+  expect(node.collections).toEqual([{ shrinksHeap: false }, { shrinksHeap: true }]);
 });
 
 test("the heap shrinks only after the last client has become quiet", () => {
   const { node, run } = nodeWith(200 * MIB);
   run(10, { activeMs: 900, allocated: 10 * MIB });
-  expect(run(2 * IDLE_CHECKS, { activeMs: 20, operations: 20 })).toBe(0);
-  expect(run(IDLE_CHECKS - 1)).toBe(0);
+  expect(run(IDLE_CHECKS)).toBe(1);
+  expect(run(2 * SHRINK_CHECKS, { activeMs: 20, operations: 20 })).toBe(1);
+  expect(run(SHRINK_CHECKS - 1)).toBe(1);
   run(1);
-  expect(node.collections).toEqual([{ shrinksHeap: true }]);
+  expect(node.collections.at(-1)).toEqual({ shrinksHeap: true });
 });
 
 test("under light load, a node frees garbage, and shrinks its heap once idle", () => {
