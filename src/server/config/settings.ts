@@ -289,7 +289,7 @@ export const settings = {
   },
   historySeconds: {
     value: "seconds",
-    help: "Time to keep history, or 0 until a compaction. While it is small, the default is a day.",
+    help: "Time to keep history, or 0 until a compaction. If unset, a small history stays a day.",
     // Lets a watcher that was disconnected for a few minutes resume without missing events.
     byDefault: "300",
     parse: durationInUnit("s", 0, 366 * 86_400),
