@@ -12,7 +12,6 @@ interface Part {
   description?: string;
   anyOf?: Part[];
   properties?: Record<string, Part>;
-  required?: string[];
   schema?: Part;
   "x-documented-as"?: Part;
   "x-duration"?: DurationBounds;

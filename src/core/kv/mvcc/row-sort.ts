@@ -1,4 +1,4 @@
-/** Sorts rows by key in slices. It is a stable radix sort, which reads each byte of a key once. */
+/** Sorts rows by key in slices. It is a stable radix sort. */
 import type { IncrementalRead } from "./range.ts";
 import type { Row } from "./row-pages.ts";
 import type { Rows } from "./rows.ts";

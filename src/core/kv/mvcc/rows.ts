@@ -2,8 +2,8 @@
  * Holds each version of a keyspace as a row in typed arrays, with its key and value in slabs. The
  * garbage collector visits neither, so its pauses do not grow with the number of keys.
  *
- * Row numbers never leave this directory. Readers get copies, which stay correct after the row is
- * freed. reclaimer.ts decides when that happens.
+ * Code outside this directory must not keep a row number. Readers get copies, which stay correct
+ * after the row is freed. reclaimer.ts decides when that happens.
  */
 import { byteString, type Uint64 } from "../../../lib/bytes.ts";
 import type { Key } from "./key.ts";
