@@ -24,7 +24,7 @@ persistence:
   # The default is the cluster's default class.
   storageClass: ""
 
-# The quota for data is a quarter of the memory limit.
+# The quota for data is about a quarter of the memory limit.
 resources:
   requests: { cpu: 250m, memory: 512Mi }
   limits: { memory: 1Gi }
