@@ -1,8 +1,9 @@
 /**
- * Copies, renames and serializes a node's state by reflection, including private fields. No field
- * that affects its behavior can be left out, and none has to be listed.
+ * Copies, renames and serializes a node's state by reflection, so that no field has to be listed.
+ * Reflection cannot see fields whose names begin with `#`. Only `EntryList` has such fields.
  */
 import type { Entry } from "../../../src/core/raft/entry.ts";
+import { EntryList } from "../../../src/core/raft/entry-list.ts";
 
 /** Immutable fields that all copies share. */
 const SHARED: ReadonlySet<string> = new Set(["options"]);
@@ -10,6 +11,7 @@ const SHARED: ReadonlySet<string> = new Set(["options"]);
 /** A deep copy that shares only immutable values with the original. */
 export function copyOf<T>(value: T): T {
   if (typeof value !== "object" || value === null || isEntry(value)) return value;
+  if (value instanceof EntryList) return copyOfList(value) as T;
   if (Array.isArray(value)) return value.map((item: unknown) => copyOf(item)) as T;
   if (value instanceof Map) {
     return new Map([...value].map(([key, item]) => [key, copyOf<unknown>(item)])) as T;
@@ -22,10 +24,17 @@ export function copyOf<T>(value: T): T {
   return copy as T;
 }
 
+function copyOfList(entries: EntryList): EntryList {
+  const copy = new EntryList();
+  for (const entry of entries) copy.push(entry);
+  return copy;
+}
+
 /** A deep copy with the node names replaced. Lists and maps stay sorted. */
 export function renamed<T>(value: T, names: ReadonlyMap<unknown, unknown>): T {
   if (typeof value !== "object" || value === null) return (names.get(value) ?? value) as T;
   if (isEntry(value)) return value;
+  if (value instanceof EntryList) return copyOfList(value) as T;
   if (Array.isArray(value)) {
     const items = value.map((item: unknown) => renamed(item, names));
     if (items.every(isNamed)) return items.sort((x, y) => byText(x.id, y.id)) as T;
@@ -60,6 +69,7 @@ function byText(a: unknown, b: unknown): number {
 export function describe(value: unknown): string {
   if (typeof value !== "object" || value === null) return String(value);
   if (isEntry(value)) return describeEntry(value);
+  if (value instanceof EntryList) return describe([...value]);
   if (Array.isArray(value)) return `[${value.map(describe).join()}]`;
   if (value instanceof Map) {
     return `<${[...value]
