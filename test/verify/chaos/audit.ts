@@ -76,7 +76,7 @@ export interface StoredHistory {
   readonly changes: ReadonlyMap<string, readonly Change[]>;
 }
 
-/** Reads the uncompacted history of the keys. */
+/** Reads the uncompacted history of the keys, which must be ASCII. */
 export function readStoredHistory(store: KvStore, keys: readonly string[]): StoredHistory {
   const since = store.compactRevision;
   const changes = new Map<string, Change[]>();
@@ -85,7 +85,7 @@ export function readStoredHistory(store: KvStore, keys: readonly string[]): Stor
     changes.set(key, first === null ? [] : [changeOf({ ...first, stored: first.value })]);
   }
   for (const version of expandChanges(store.changesFrom(since + 1))) {
-    changes.get(textOf(version.key))?.push(changeOf(version));
+    changes.get(version.key)?.push(changeOf(version));
   }
   return { since, changes };
 }

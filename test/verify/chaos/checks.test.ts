@@ -1,7 +1,9 @@
 /** Tests that the checks against the log detect false outcomes and ordering violations. */
 import { describe, expect, test } from "vitest";
+import { KvStore } from "../../../src/core/kv/store.ts";
+import * as commands from "../../core/kv/fixtures.ts";
 import type { StoredHistory } from "./audit.ts";
-import { falseOutcomes } from "./audit.ts";
+import { falseOutcomes, readStoredHistory } from "./audit.ts";
 import { RequestSplitter } from "./request-splitter.ts";
 import type { Operation } from "../checker/history.ts";
 import { orderViolations } from "./serializability-checks.ts";
@@ -21,6 +23,13 @@ const storedHistory: StoredHistory = {
     ["b", [{ revision: 3, value: "v2", version: 1 }]],
   ]),
 };
+
+test("reads the history of a real store", () => {
+  const store = new KvStore();
+  const writes = [commands.put("b", "v2"), commands.put("a", "v3"), commands.del("a")];
+  commands.apply(store, commands.put("a", "v1"), ...writes);
+  expect(readStoredHistory(store, ["a", "b"])).toEqual(storedHistory);
+});
 
 let clients = 0;
 
