@@ -18,8 +18,13 @@ const YEARS = 10;
 export function passYears({ backups, log }: SoakOptions): Promise<void> {
   const prepare = (soak: ChaosCluster) => {
     const founders = soak.cluster.initialCluster.replaceAll("http:", "https:");
-    for (const node of soak.nodes)
-      node.configure({ "initial-cluster": founders, "peer-auto-tls": "true" });
+    // Backups are scheduled on the monotonic clock, so a jump of the wall clock makes none due.
+    const settings = {
+      "initial-cluster": founders,
+      "peer-auto-tls": "true",
+      "backup-every": "15s",
+    };
+    for (const node of soak.nodes) node.configure(settings);
     return age(soak, { boundary: YEARS * YEAR_MS, backups, founders });
   };
   return withSoakCluster({ prepare }, async (soak, client) => {
