@@ -177,7 +177,11 @@ const MANY_KEYS: Stage = {
   isFresh: true,
   scenarios: prefixed("Million keys", [
     scenario("load", manyKeys.create, { rate: 1.2 }),
-    scenario("2,000 puts a second", manyKeys.after(steadyPuts), { p999: 0.5, longest: 0.5 }),
+    scenario("2,000 puts a second", manyKeys.after(steadyPuts), {
+      p999: 0.5,
+      longest: 0.5,
+      written: null,
+    }),
     scenario("memory", manyKeys.after(memory), { memory: 1.1 }),
     scenario("restart", manyKeys.after(restart), { time: 0.8 }),
   ]),
