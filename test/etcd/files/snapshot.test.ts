@@ -1,6 +1,7 @@
 /** Conversion of etcd snapshots to Quorate states, and back. */
-import { createReadStream, existsSync, writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { Readable } from "node:stream";
 import { describe, expect, test, vi } from "vitest";
 import { BoltReader } from "../../../src/etcd/files/bolt-reader.ts";
 import { boltRecord, writeBolt } from "../../../src/etcd/files/bolt-writer.ts";
@@ -222,9 +223,11 @@ describe("quorate restore", () => {
       peerUrl: "http://127.0.0.1:1",
       initialCluster: null,
     };
-    const stdin = vi
-      .spyOn(process, "stdin", "get")
-      .mockReturnValue(createReadStream(join(folder, "file"), { highWaterMark: 4_000 }));
+    // A file stream opens its file even if nothing reads it, perhaps after the folder is removed.
+    const chunks = Array.from({ length: Math.ceil(content.length / 4_000) }, (_, at) =>
+      content.subarray(at * 4_000, (at + 1) * 4_000),
+    );
+    const stdin = vi.spyOn(process, "stdin", "get").mockReturnValue(Readable.from(chunks));
     const done = restore(file || join(folder, "file"), config, { keepRevisions: true });
     return { ...config, done: done.finally(() => stdin.mockRestore()) };
   }
