@@ -191,20 +191,30 @@ test.for(["refused", "hanging"])(
   },
 );
 
+/** Ends the partition of a follower once only a snapshot can bring it up to date. */
+async function healWithSnapshot(lab: Lab, id: string) {
+  const { log } = lab.get(id).core;
+  const past = log.applied + 10;
+  const peers = lab.nodes.filter((node) => node.id !== id);
+  await until("the peers have compacted their logs", () =>
+    peers.every(({ core }) => core.log.base.index > past),
+  );
+  lab.heal();
+  await until("the follower has installed the snapshot", () => log.base.index > past);
+}
+
 test.for([false, true])(
   "peers archive the entries that a snapshot made a node skip (new generation first: %s)",
   async (isLate) => {
     const cluster = await start(THREE, { snapshotEntries: 10 });
     const { lab, faults, ranks } = cluster;
-    const { id, core } = await lab.follower();
+    const { id } = await lab.follower();
     for (const each of THREE) ranks.set(each, each === id ? 0 : 1_000);
-    const before = core.log.applied;
     lab.cut(id);
     for (const each of THREE) faults.set(each, "refused");
     const missed = await cluster.write();
     await cluster.write(40);
-    lab.heal();
-    await until("the follower has installed the snapshot", () => core.log.base.index > before + 10);
+    await healWithSnapshot(lab, id);
     if (isLate) {
       faults.delete(id);
       await until(
@@ -226,16 +236,14 @@ test.for([false, true])(
 test("a restarted peer fills the gap before a new generation", async () => {
   const cluster = await start(THREE, { snapshotEntries: 10 });
   const { lab, faults, ranks, restart } = cluster;
-  const { id, core } = await lab.follower();
+  const { id } = await lab.follower();
   const peer = (await lab.leader()).id;
   for (const each of THREE) faults.set(each, "refused");
   restart(peer);
   lab.cut(id);
-  const before = core.log.applied;
   const missed = await cluster.write();
   await cluster.write(40);
-  lab.heal();
-  await until("the follower has installed the snapshot", () => core.log.base.index > before + 10);
+  await healWithSnapshot(lab, id);
   ranks.set(id, 0);
   faults.delete(id);
   await until("a new generation", () => cluster.archivers.get(id).lagMs === 0);
