@@ -40,9 +40,10 @@ async function open(from: string): Promise<Source> {
     return { file: "standard input", bytes: process.stdin };
   }
   if (isS3(from)) return openObject(from);
-  if (statSync(from).isDirectory()) throw noBackupError(from);
+  const stats = statSync(from);
+  if (stats.isDirectory()) throw noBackupError(from);
   const bytes = createReadStream(from, { highWaterMark: SLICE_BYTES });
-  return { file: from, bytes, isFile: statSync(from).isFile() };
+  return { file: from, bytes, isFile: stats.isFile() };
 }
 
 export function noBackupError(from: string): OperatorError {
