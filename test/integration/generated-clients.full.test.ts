@@ -7,6 +7,7 @@ import { delimiter, join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { blocksOf, textOf } from "../docs/manual.ts";
 import { call } from "../support/client.ts";
 import { Cluster, temporaryDirectory } from "../support/cluster.ts";
 import { cleanEnv, PROGRAM } from "../support/node-process.ts";
@@ -149,5 +150,15 @@ for (const language of LANGUAGES) {
       const { url, backup } = await startNode();
       expect(await linesOf(await asLaterRelease(url), backup)).toEqual(expectedLines("A_NEW_CODE"));
     });
+
+    if (name === "python") {
+      test("runs the example of the manual", async () => {
+        const { url } = await startNode();
+        const [example] = blocksOf(textOf("docs/API.md"), "python");
+        const program = example.replace("http://127.0.0.1:4001", url);
+        const python = programIn(folder, "python");
+        expect(await run([python, "-c", program], join(folder, name))).toBe("blue\n");
+      });
+    }
   });
 }
