@@ -103,6 +103,19 @@ test("a backup dated a day ahead neither stops the schedule nor stays forever", 
   expect(files.size).toBe(8);
 });
 
+test.for([
+  [3, 1],
+  [11, 2],
+])("a node that starts %i minutes after a backup leaves %i backups", async ([minutes, count]) => {
+  const { backups, files } = start();
+  await pass(1);
+  expect(backups()).toHaveLength(1);
+  vi.setSystemTime(Date.now() + minutes * MINUTE);
+  const restarted = start({ files: new Set(files) });
+  await pass(2);
+  expect(restarted.backups()).toHaveLength(count);
+});
+
 test("if only the leader has a location, it warns, and keeps the full schedule", async () => {
   const { lines, backups } = start({
     source: { rank: () => 2, voters: () => 3 },

@@ -18,7 +18,7 @@ const YEARS = 10;
 export function passYears({ backups, log }: SoakOptions): Promise<void> {
   const prepare = (soak: ChaosCluster) => {
     const founders = soak.cluster.initialCluster.replaceAll("http:", "https:");
-    // Backups are scheduled on the monotonic clock, so a jump of the wall clock makes none due.
+    // A running node schedules backups on the monotonic clock, so a jump makes none due there.
     const settings = {
       "initial-cluster": founders,
       "peer-auto-tls": "true",
