@@ -18,12 +18,16 @@ import type { Operation } from "../checker/history.ts";
 
 /** The state of one node as of an index of its log. */
 export interface Recovered {
+  readonly index: number;
   readonly store: KvStore;
   /** The problems that recovery found and repaired. */
   readonly notes: readonly string[];
 }
 
-/** Loads a data directory's snapshot, and applies its log up to `index`. */
+/**
+ * Loads a data directory's snapshot, and applies its log up to `index`. The snapshot may be later:
+ * a stopping leader hands over, and its successor commits entries.
+ */
 export async function recover(dataDir: string, index: number): Promise<Recovered> {
   const disk = await openNodeDisk({
     path: dataDir,
@@ -45,18 +49,25 @@ export async function recover(dataDir: string, index: number): Promise<Recovered
       restorer.commit();
     }
     const begin = saved.snapshot?.index ?? 0;
-    if (begin > index) throw new Error(`${dataDir} has a snapshot of ${begin}, after ${index}`);
     let last: number = begin;
     for (const entry of saved.entries) {
       if (entry.index <= begin || entry.index > index) continue;
       if (entry.kind === "command") store.apply(entry.data, entry.time);
       last = entry.index;
     }
-    if (last !== index) throw new Error(`${dataDir} ends at ${last}, before ${index}`);
-    return { store, notes };
+    if (last < index) throw new Error(`${dataDir} ends at ${last}, before ${index}`);
+    return { index: last, store, notes };
   } finally {
     await disk.close();
   }
+}
+
+/** Describes each index at which the nodes have different states. */
+export function divergences(states: readonly Recovered[]): readonly string[] {
+  return [...Map.groupBy(states, ({ index }) => index)].flatMap(([index, group]) => {
+    const digests = new Set(group.map(({ store }) => store.digest));
+    return digests.size > 1 ? [`states differ at ${index}: ${[...digests].join("; ")}`] : [];
+  });
 }
 
 /** One change of a key. */

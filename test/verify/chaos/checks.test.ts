@@ -1,9 +1,12 @@
 /** Tests that the checks against the log detect false outcomes and ordering violations. */
+import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { KvStore } from "../../../src/core/kv/store.ts";
+import { restore } from "../../../src/server/offline/restore.ts";
 import * as commands from "../../core/kv/fixtures.ts";
+import { backupIn, temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
 import type { StoredHistory } from "./audit.ts";
-import { falseOutcomes, readStoredHistory } from "./audit.ts";
+import { divergences, falseOutcomes, readStoredHistory, recover } from "./audit.ts";
 import { RequestSplitter } from "./request-splitter.ts";
 import type { Operation } from "../checker/history.ts";
 import { orderViolations } from "./serializability-checks.ts";
@@ -29,6 +32,23 @@ test("reads the history of a real store", () => {
   const writes = [commands.put("b", "v2"), commands.put("a", "v3"), commands.del("a")];
   commands.apply(store, commands.put("a", "v1"), ...writes);
   expect(readStoredHistory(store, ["a", "b"])).toEqual(storedHistory);
+});
+
+test("recovers a node whose snapshot is later than the requested index", async () => {
+  const folder = temporaryFolder();
+  const { file, store } = await backupIn(folder);
+  const dataDir = join(folder, "n1");
+  const config = { name: "n1", dataDir, peerUrl: "http://127.0.0.1:1", initialCluster: null };
+  await restore(file, config, { keepRevisions: true });
+  const recovered = await recover(dataDir, 0);
+  expect(recovered.index).toBeGreaterThan(0);
+  expect(recovered.store.revision).toBe(store.revision);
+});
+
+test("reports different digests only at the same index", () => {
+  const at = (index: number, digest: string) => ({ index, store: { digest } });
+  expect(divergences([at(7, "a"), at(9, "b"), at(7, "a")])).toEqual([]);
+  expect(divergences([at(7, "a"), at(9, "b"), at(7, "c")])).toEqual(["states differ at 7: a; c"]);
 });
 
 let clients = 0;

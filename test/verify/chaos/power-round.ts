@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../support/prng.ts";
 import { waitForConvergence } from "./convergence.ts";
-import { falseOutcomes, recover, readStoredHistory } from "./audit.ts";
+import { divergences, falseOutcomes, recover, type Recovered, readStoredHistory } from "./audit.ts";
 import type { ChaosNode } from "./chaos-node.ts";
 import { saveArtifacts } from "./checkers.ts";
 import { orderViolations } from "./serializability-checks.ts";
@@ -152,10 +152,11 @@ class PowerRound {
     for (const node of nodes) await node.waitForCleanup();
     await Promise.all(nodes.map((node) => node.stop()));
     const problems: string[] = [];
-    const digests = new Set<string>();
+    const states: Recovered[] = [];
     for (const { name, dataDir } of nodes) {
-      const { store, notes } = await recover(dataDir, log.applied);
-      digests.add(store.digest);
+      const state = await recover(dataDir, log.applied);
+      states.push(state);
+      const { store, notes } = state;
       const storedHistory = readStoredHistory(store, keys);
       // Compacted history could not be checked.
       if (storedHistory.since > 1)
@@ -168,8 +169,7 @@ class PowerRound {
       ];
       problems.push(...wrong.map((problem) => `${name}: ${problem}`));
     }
-    if (digests.size > 1) problems.push(`states differ: ${[...digests].join("; ")}`);
-    return problems;
+    return [...problems, ...divergences(states)];
   }
 
   /** Copies the logs and data directories before the volumes are removed. Returns the folder. */

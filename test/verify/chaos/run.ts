@@ -4,6 +4,8 @@ import { Prng } from "../../support/prng.ts";
 import { differences, waitForConvergence, type NodeProgress } from "./convergence.ts";
 import { ChaosCluster } from "./chaos-cluster.ts";
 import {
+  divergences,
+  type Recovered,
   falseOutcomes,
   recover,
   withoutUnappliedWrites,
@@ -284,14 +286,18 @@ export class ChaosRun {
   }: NodeProgress): Promise<{ storedHistory: StoredHistory; onDisk: OnDisk }> {
     const { nodes } = this.#chaosCluster;
     await Promise.all(nodes.map((node) => node.stop()));
-    const digests = new Set<string>();
+    const states: Recovered[] = [];
     const found: { storedHistory: StoredHistory; onDisk: OnDisk }[] = [];
     for (const node of nodes) {
       const left = node.leftovers();
       if (left.length > 0) this.#problems.push(`${node.name} left ${left.join(", ")}`);
-      const { store, notes } = await recover(node.dataDir, log.applied);
+      const state = await recover(node.dataDir, log.applied);
+      states.push(state);
+      const { store, notes } = state;
       for (const note of notes) this.#problems.push(`${node.name} after its stop: ${note}`);
-      digests.add(`revision ${store.revision}, digest ${store.digest}`);
+      if (store.revision !== revision) {
+        this.#problems.push(`${node.name} served revision ${revision}, and has ${store.revision}`);
+      }
       const storedHistory = readStoredHistory(store, this.#load.keys);
       found.push({ storedHistory, onDisk: changesOf(store) });
       const { operations } = this.#load.recorder;
@@ -300,11 +306,7 @@ export class ChaosRun {
         ...orderViolations(operations, storedHistory),
       );
     }
-    if (digests.size > 1) this.#problems.push(`states differ: ${[...digests].join("; ")}`);
-    const expected = `revision ${revision},`;
-    if (![...digests].every((digest) => digest.startsWith(expected))) {
-      this.#problems.push(`${expected} as served, is not what is on disk: ${[...digests].join()}`);
-    }
+    this.#problems.push(...divergences(states));
     for (const node of nodes) this.#problems.push(...node.problems);
     const [first] = found;
     if (first === undefined) throw new Error("no nodes");
