@@ -28,7 +28,9 @@ export const PARAMETERS: Readonly<Record<string, string>> = {
     "if it is more than 100,000 ahead of the cluster, 410 if it is from before a restore",
   prefix: "only keys with this prefix",
   prev: "include the previous value",
-  raw: "return only the bytes of the value",
+  raw:
+    "return only the bytes of the value; a generated client cannot decode them, so it must " +
+    "read the body of the response itself",
   reverse: "list in descending key order",
   revision: "read at this revision of the store",
   revisions: "comma-separated revisions whose times are wanted",

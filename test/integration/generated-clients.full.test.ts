@@ -73,6 +73,7 @@ function expectedLines(code: string): string[] {
     "ttl in a body true",
     "ttl in a query true",
     `error 409 ${code}`,
+    "bytes base64 /wD+ ff00fe",
     "transaction true 2",
     "list app/a app/b",
     "batch 4 true",

@@ -1,5 +1,6 @@
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.HexFormat;
 import java.util.List;
 import java.util.StringJoiner;
 import org.openapitools.client.ApiClient;
@@ -34,6 +35,12 @@ public class Program {
     } catch (ApiException error) {
       print("error", error.getCode(), Error.fromJson(error.getResponseBody()).getCode());
     }
+
+    var binary = new PutRequest().value("/wD+").encoding(PutRequest.EncodingEnum.BASE64);
+    keys.putKey("bytes", binary).execute();
+    var got = keys.getKey("bytes").execute();
+    var raw = keys.getKey("bytes").raw(true).buildCall(null).execute().body().bytes();
+    print("bytes", got.getEncoding(), got.getValue(), HexFormat.of().formatHex(raw));
 
     var compare = new Compare().key("app/a").op(Compare.OpEnum.GREATER_THAN).version(1L);
     var write = new Operation().put(new PutOperation().key("app/b").value("4"));

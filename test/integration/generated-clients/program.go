@@ -42,6 +42,14 @@ func main() {
 		fmt.Println("error", response.StatusCode, failure.Model().(q.Error).Code)
 	}
 
+	must(putKey("bytes", q.PutRequest{Value: "/wD+", Encoding: q.PtrString("base64")}).Execute())
+	got := must(c.KeysAPI.GetKey(ctx, "bytes").Execute())
+	// The client cannot decode a raw value, but it keeps the response.
+	_, response, _ = c.KeysAPI.GetKey(ctx, "bytes").Raw(true).Execute()
+	raw, err := io.ReadAll(response.Body)
+	check(err)
+	fmt.Printf("bytes %s %s %x\n", got.GetEncoding(), got.Value, raw)
+
 	txn := must(c.ManyKeysAPI.Transact(ctx).TxnRequest(q.TxnRequest{
 		Compare: []q.Compare{{Key: "app/a", Op: q.PtrString(">"), Version: q.PtrInt64(1)}},
 		Success: []q.Operation{

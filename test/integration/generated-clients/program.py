@@ -16,6 +16,11 @@ try:
 except q.ApiException as error:
     print("error", error.status, error.data.code)
 
+keys.put_key("bytes", q.PutRequest(value="/wD+", encoding="base64"))
+got = keys.get_key("bytes")
+raw = keys.get_key_without_preload_content("bytes", raw=True).read()
+print("bytes", got.encoding, got.value, raw.hex())
+
 compare = q.Compare(key="app/a", op=">", version=1)
 write = q.Operation(put=q.PutOperation(key="app/b", value="4"))
 read = q.Operation(get=q.GetOperation(key="app/a"))
