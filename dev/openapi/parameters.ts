@@ -29,8 +29,8 @@ export const PARAMETERS: Readonly<Record<string, string>> = {
   prefix: "only keys with this prefix",
   prev: "include the previous value",
   raw:
-    "return only the bytes of the value; a generated client cannot decode them, so it must " +
-    "read the body of the response itself",
+    "return only the bytes of the value; with a generated client, check the status and read " +
+    "the response body",
   reverse: "list in descending key order",
   revision: "read at this revision of the store",
   revisions: "comma-separated revisions whose times are wanted",

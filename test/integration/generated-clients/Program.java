@@ -39,8 +39,10 @@ public class Program {
     var binary = new PutRequest().value("/wD+").encoding(PutRequest.EncodingEnum.BASE64);
     keys.putKey("bytes", binary).execute();
     var got = keys.getKey("bytes").execute();
-    var raw = keys.getKey("bytes").raw(true).buildCall(null).execute().body().bytes();
-    print("bytes", got.getEncoding(), got.getValue(), HexFormat.of().formatHex(raw));
+    var raw = keys.getKey("bytes").raw(true).buildCall(null).execute();
+    if (raw.code() != 200) throw new ApiException(raw.code(), raw.body().string());
+    var hex = HexFormat.of().formatHex(raw.body().bytes());
+    print("bytes", got.getEncoding(), got.getValue(), hex);
 
     var compare = new Compare().key("app/a").op(Compare.OpEnum.GREATER_THAN).version(1L);
     var write = new Operation().put(new PutOperation().key("app/b").value("4"));

@@ -45,7 +45,10 @@ func main() {
 	must(putKey("bytes", q.PutRequest{Value: "/wD+", Encoding: q.PtrString("base64")}).Execute())
 	got := must(c.KeysAPI.GetKey(ctx, "bytes").Execute())
 	// The client cannot decode a raw value, but it keeps the response.
-	_, response, _ = c.KeysAPI.GetKey(ctx, "bytes").Raw(true).Execute()
+	_, response, err = c.KeysAPI.GetKey(ctx, "bytes").Raw(true).Execute()
+	if response == nil || response.StatusCode != http.StatusOK {
+		panic(err)
+	}
 	raw, err := io.ReadAll(response.Body)
 	check(err)
 	fmt.Printf("bytes %s %s %x\n", got.GetEncoding(), got.Value, raw)

@@ -18,8 +18,10 @@ except q.ApiException as error:
 
 keys.put_key("bytes", q.PutRequest(value="/wD+", encoding="base64"))
 got = keys.get_key("bytes")
-raw = keys.get_key_without_preload_content("bytes", raw=True).read()
-print("bytes", got.encoding, got.value, raw.hex())
+raw = keys.get_key_without_preload_content("bytes", raw=True)
+if raw.status != 200:
+    sys.exit(raw.read().decode())
+print("bytes", got.encoding, got.value, raw.read().hex())
 
 compare = q.Compare(key="app/a", op=">", version=1)
 write = q.Operation(put=q.PutOperation(key="app/b", value="4"))
