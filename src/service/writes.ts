@@ -18,7 +18,6 @@ import type { KvResult, KvStore } from "../core/kv/store.ts";
 import { validateCommand } from "../core/kv/commands/validate.ts";
 import type { RaftNode } from "../core/driver/node.ts";
 import type { Outcome } from "../core/driver/waiters.ts";
-import { memberOf } from "../core/raft/membership.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { Timeouts } from "../lib/timeouts.ts";
 import type { NodeId } from "../core/raft/types.ts";
@@ -48,7 +47,7 @@ export interface WriteLimits {
 }
 
 export interface WriterDeps {
-  readonly node: Pick<RaftNode<KvResult>, "submit" | "whenApplied" | "currentMembers">;
+  readonly node: Pick<RaftNode<KvResult>, "submit" | "whenApplied">;
   /** Writes that do not fit into this node's store are refused before they are sent. */
   readonly store: Pick<
     KvStore,
@@ -213,10 +212,7 @@ class PendingWrite implements LeaderRequestSteps {
       return;
     }
     this.#withdraw = cannotWithdraw;
-    // A leader that is being removed never learns whether entries after its removal are committed.
-    const isMember = memberOf(node.currentMembers().configuration, leader) !== undefined;
-    if (isMember) node.submit([this.#command], (reply) => this.#onReply(reply));
-    else this.#request.retry();
+    node.submit([this.#command], (reply) => this.#onReply(reply));
   }
 
   /**

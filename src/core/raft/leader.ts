@@ -2,7 +2,7 @@
 import { assert, must } from "../../lib/assert.ts";
 import type { Core } from "./core.ts";
 import { ENTRY_HEADER_BYTES, encodeRecoveryRequest } from "./entry.ts";
-import { membersOf } from "./membership.ts";
+import { memberOf, membersOf } from "./membership.ts";
 import type { MessageOf, ProposalRefusal, SnapshotTransfer } from "./message.ts";
 import { Progress } from "./progress.ts";
 import { quorumReached } from "./quorum.ts";
@@ -52,6 +52,8 @@ export function becomeLeader(core: Core): void {
 export function propose(core: Core, data: readonly Uint8Array[]): Position | ProposalRefusal {
   // The log must not grow during a leadership transfer, so that the target can catch up.
   if (core.role.kind !== "leader" || core.role.transfer !== null) return "not_leader";
+  // A leader that is being removed never learns whether entries after its removal are committed.
+  if (memberOf(core.configuration, core.id) === undefined) return "not_leader";
   if (isBusy(core, core.role, data)) return "busy";
   const first: Position = { index: asIndex(core.log.lastIndex + 1), term: core.term };
   for (const item of data) {

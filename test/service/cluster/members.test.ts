@@ -168,6 +168,25 @@ test("a change known to be committed succeeds even if the requesting node is rem
   await lab.leader();
 });
 
+test("a queued write is not appended after the leader's own removal", async () => {
+  lab = await Lab.start(["n1", "n2", "n3"]);
+  const leader = await lab.leader();
+  lab.stopClock();
+  const isLeaving = () => !isMember(leader, leader.id);
+  lab.isLost = ({ to, type }) => to === leader.id && type === "appended" && isLeaving();
+  // The write waits for the next batch until the final configuration is in the log.
+  const submit = vi.spyOn(leader.node, "submit").mockImplementationOnce(() => {});
+  const outcome = outcomeOf(leader.service.write(putOf("a", "1"), within(LONG_TIMEOUT_MS)));
+  await eventually(() => expect(submit).toHaveBeenCalled());
+  const [[commands, done]] = submit.mock.calls;
+  const result = requestChange(leader, { type: "remove", id: leader.id });
+  await eventually(() => expect(isLeaving()).toBe(true));
+  done(await new Promise((resolve) => leader.node.submit(commands, resolve)));
+  leave(leader);
+  await result;
+  expect(await outcome).toEqual({ code: "MEMBER_REMOVED", outcome: "not_applied" });
+});
+
 test("a follower that removes itself learns that the change is committed", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   const requester = await lab.follower();
