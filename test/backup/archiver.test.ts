@@ -192,13 +192,16 @@ test.for(["refused", "hanging"])(
 );
 
 /** Ends the partition of a follower once only a snapshot can bring it up to date. */
-async function healWithSnapshot(lab: Lab, id: string) {
+async function healWithSnapshot({ lab, write }, id: string) {
   const { log } = lab.get(id).core;
   const past = log.applied + 10;
   const peers = lab.nodes.filter((node) => node.id !== id);
-  await until("the peers have compacted their logs", () =>
-    peers.every(({ core }) => core.log.base.index > past),
-  );
+  await until("the peers have compacted their logs", async () => {
+    if (peers.every(({ core }) => core.log.base.index > past)) return true;
+    // Entries that were not yet durable at one snapshot stay until the next.
+    await write();
+    return false;
+  });
   lab.heal();
   await until("the follower has installed the snapshot", () => log.base.index > past);
 }
@@ -214,7 +217,7 @@ test.for([false, true])(
     for (const each of THREE) faults.set(each, "refused");
     const missed = await cluster.write();
     await cluster.write(40);
-    await healWithSnapshot(lab, id);
+    await healWithSnapshot(cluster, id);
     if (isLate) {
       faults.delete(id);
       await until(
@@ -243,7 +246,7 @@ test("a restarted peer fills the gap before a new generation", async () => {
   lab.cut(id);
   const missed = await cluster.write();
   await cluster.write(40);
-  await healWithSnapshot(lab, id);
+  await healWithSnapshot(cluster, id);
   ranks.set(id, 0);
   faults.delete(id);
   await until("a new generation", () => cluster.archivers.get(id).lagMs === 0);

@@ -87,14 +87,15 @@ test.each([1, 4_096])("a copy with a key of %i bytes outlives its row", (length)
   expect([copy.key, byteString(copy.stored.bytes), copy.prev]).toEqual([name, "two", null]);
 });
 
-test("a copy does not keep a state in memory that was cleared", () => {
+test("a copy does not keep a state in memory that was cleared", async () => {
   const store = new KvStore();
   const empty = memoryInUse();
   const names = Array.from({ length: 1_000 }, (_, at) => `k/${at}`);
   putAll(store, names, "v".repeat(20_000));
   const [copy] = store["keyspace"].liveFrom(key(""));
   store.clear();
-  expect(memoryInUse() - empty).toBeLessThan(10_000_000);
+  // V8 may hold the state for a moment. A reference from the copy would last.
+  await expect.poll(() => memoryInUse() - empty).toBeLessThan(10_000_000);
   expect([copy.key, copy.prev]).toEqual(["k/0", null]);
 });
 
