@@ -176,15 +176,7 @@ export class PeerRegistry {
   /** Reads the file. Throws DamageError and StorageError as `readIdentity` does. */
   constructor(disk: Disk) {
     this.disk = disk;
-    this.known = new Map();
-    if (disk.list().includes(PEERS_FILE)) {
-      for (const [id, peer] of Object.entries(readJson(disk, PEERS_FILE))) {
-        if (!isNodeId(id) || !isKnownPeer(peer)) throw new DamageError(`${PEERS_FILE} is damaged`);
-        const { incarnation, since, start = 0, ...unknown } = peer;
-        rejectUnknownFields(PEERS_FILE, unknown);
-        this.known.set(id, { incarnation, since, start });
-      }
-    }
+    this.known = readPeers(disk);
     this.durable = new Map(this.known);
   }
 
@@ -255,6 +247,19 @@ export class PeerRegistry {
       for (const { done } of ready) done();
     });
   }
+}
+
+/** Returns what `PeerRegistry` has saved. Throws as `readIdentity` does. */
+export function readPeers(disk: ReadableDisk): Map<NodeId, KnownPeer> {
+  const known = new Map<NodeId, KnownPeer>();
+  if (!disk.list().includes(PEERS_FILE)) return known;
+  for (const [id, peer] of Object.entries(readJson(disk, PEERS_FILE))) {
+    if (!isNodeId(id) || !isKnownPeer(peer)) throw new DamageError(`${PEERS_FILE} is damaged`);
+    const { incarnation, since, start = 0, ...unknown } = peer;
+    rejectUnknownFields(PEERS_FILE, unknown);
+    known.set(id, { incarnation, since, start });
+  }
+  return known;
 }
 
 /** Older versions of Quorate wrote no `start`. */

@@ -1,7 +1,13 @@
 /** Finds out whose data a possibly damaged directory holds, and who else has that data. */
-import { IDENTITY_FILE, type NodeIdentity, readIdentity } from "../../core/driver/identity.ts";
+import {
+  IDENTITY_FILE,
+  type NodeIdentity,
+  readIdentity,
+  readPeers,
+} from "../../core/driver/identity.ts";
 import { canRecover } from "../../core/driver/repair.ts";
 import { decodeConfiguration, initialConfiguration } from "../../core/raft/membership.ts";
+import type { NodeId } from "../../core/raft/types.ts";
 import type { ReadableDisk } from "../../core/storage/disk.ts";
 import { salvage } from "../../core/storage/salvage.ts";
 import { DamageError } from "../../core/storage/storage-error.ts";
@@ -15,7 +21,7 @@ export interface Survivor {
 
 type Settings = Pick<Config, "name"> & Partial<Pick<Config, "initialCluster">>;
 
-/** If the identity file is lost, the settings supply what the log does not tell. */
+/** If the identity file is lost, the settings and the saved peers supply what the log lacks. */
 export function survivorIn(disk: ReadableDisk, settings: Settings): Survivor {
   try {
     const identity = readIdentity(disk);
@@ -31,11 +37,22 @@ function rebuiltIdentity(disk: ReadableDisk, { name, initialCluster }: Settings)
   const { saved, stranded } = salvage(disk);
   const entry = [...saved.entries, ...stranded].findLast(({ kind }) => kind === "config");
   const newest = entry ? decodeConfiguration(entry.data) : saved.snapshot?.configuration;
-  const bootstrap = newest ?? initialConfiguration(initialCluster ?? new Map([[name, ""]]));
+  const bootstrap = newest ?? initialConfiguration(initialCluster ?? knownFounders(disk, name));
   const { members, voters } = bootstrap;
   const own = members.find((each) => members.length === 1 || each.profile?.name === name);
   const known = { id: own?.id ?? name, voters: voters.length, bootstrap };
   return { ...known, cluster: "", incarnation: "", joined: true, since: 0 };
+}
+
+/** The log has no configuration until the first change. Until then, every peer is a founder. */
+function knownFounders(disk: ReadableDisk, name: NodeId): Map<NodeId, string> {
+  const founders = new Map([[name, ""]]);
+  try {
+    for (const id of readPeers(disk).keys()) founders.set(id, "");
+  } catch (error) {
+    if (!(error instanceof DamageError)) throw error;
+  }
+  return founders;
 }
 
 /** Says how a damaged node gets its data from other members. Returns null if there are none. */

@@ -1,0 +1,58 @@
+/** What a directory tells about its cluster when the identity is lost. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { PEERS_FILE, PeerRegistry } from "../../../src/core/driver/identity.ts";
+import { makeEntry } from "../../../src/core/raft/entry.ts";
+import { configurationOf, encodeConfiguration } from "../../../src/core/raft/membership.ts";
+import { openStorage } from "../../../src/core/storage/open.ts";
+import { EMPTY_WRITE } from "../../../src/core/storage/wal.ts";
+import { waitUntilDurable, withLockedDisk } from "../../../src/server/bootstrap/offline-disk.ts";
+import { recover } from "../../../src/server/offline/recover.ts";
+import { contentsOf, filesIn, temporaryFolder } from "./data-dirs.ts";
+
+const NOOP = { kind: "noop", data: new Uint8Array() };
+
+/** Creates the directory of n1 with one log entry, and without an identity file. */
+async function directoryOf(peers: readonly string[], content = NOOP) {
+  const dataDir = temporaryFolder();
+  await withLockedDisk(dataDir, async (disk) => {
+    const { wal } = openStorage(disk, { segmentBytesMax: 1e6 });
+    const entries = [makeEntry({ index: 1, term: 1, time: 0, ...content })];
+    const hardState = { term: 1, vote: null };
+    await waitUntilDurable((done) => wal.write({ ...EMPTY_WRITE, hardState, entries }, done));
+    const registry = new PeerRegistry(disk);
+    for (const id of peers) {
+      const peer = { incarnation: id, since: 0, start: 0 };
+      await waitUntilDurable((done) => registry.record(id, peer, done));
+    }
+  });
+  return dataDir;
+}
+
+const recovered = (dataDir: string, beforeEntry?: number) =>
+  recover({ name: "n1", dataDir }, { beforeEntry, onLoss: () => {} });
+
+test.each([
+  [["n2"], "The other member has the data"],
+  [["n2", "n3"], "The other members have the data"],
+])("recover refuses a founder that knows %j but has no configuration", async (peers, advice) => {
+  const dataDir = await directoryOf(peers);
+  const before = filesIn(dataDir);
+  await expect(recovered(dataDir)).rejects.toThrow(new RegExp(`${advice}.* --before-entry 2 `));
+  expect(filesIn(dataDir)).toEqual(before);
+  expect(await recovered(dataDir, 2)).toMatchObject({ lastIndex: 1 });
+  expect((await contentsOf(dataDir)).identity).toMatchObject({ id: "n1", voters: 1 });
+});
+
+test("recover accepts a node whose known peers were removed", async () => {
+  const data = encodeConfiguration(configurationOf({ voters: ["n1"] }));
+  const dataDir = await directoryOf(["n2", "n3"], { kind: "config", data });
+  expect(await recovered(dataDir)).toMatchObject({ lastIndex: 1 });
+});
+
+test("a damaged peers.json does not prevent the recovery", async () => {
+  const dataDir = await directoryOf([]);
+  writeFileSync(join(dataDir, PEERS_FILE), "damaged");
+  expect(await recovered(dataDir)).toMatchObject({ lastIndex: 1 });
+});
