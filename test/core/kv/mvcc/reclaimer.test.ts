@@ -94,7 +94,7 @@ test("a copy does not keep a state in memory that was cleared", async () => {
   putAll(store, names, "v".repeat(20_000));
   const [copy] = store["keyspace"].liveFrom(key(""));
   store.clear();
-  // V8 may hold the state for a moment. A reference from the copy would last.
+  // A reference from the copy would last, so one low measurement rules it out.
   await expect.poll(() => memoryInUse() - empty).toBeLessThan(10_000_000);
   expect([copy.key, copy.prev]).toEqual(["k/0", null]);
 });
