@@ -8,11 +8,12 @@ import { quote } from "./undo/command-line.ts";
 
 export function damageAdvice(config: Config): string {
   const { dataDir } = config;
-  const { identity } = survivorIn(new ReadOnlyNodeDisk(nodeDirectoryOf(dataDir)), config);
+  const survivor = survivorIn(new ReadOnlyNodeDisk(nodeDirectoryOf(dataDir)), config);
+  const rebuild = rebuildAdvice(survivor, dataDir);
+  if (rebuild !== null) return `${rebuild}. If no other member has intact data, restore a backup`;
   return (
-    rebuildAdvice(identity, dataDir) ??
     "No other voter has the data, and nothing was changed. Restore a backup into another " +
-      "directory, or keep what precedes the damage with: quorate recover " +
-      `--name ${identity.id} --data-dir ${quote(resolve(dataDir))} --i-accept-data-loss`
+    "directory, or keep what precedes the damage with: quorate recover " +
+    `--name ${survivor.identity.id} --data-dir ${quote(resolve(dataDir))} --i-accept-data-loss`
   );
 }

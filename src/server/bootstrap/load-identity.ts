@@ -209,6 +209,8 @@ function readOrRecover(
   const voters = shouldJoin(config) ? 1 : Math.min(fresh.voters, found.voters);
   const isDamaged = disk.list().includes(IDENTITY_FILE);
   if (isDamaged && !canRecover(voters)) return Promise.reject(error);
+  // A node that had peers must not found an empty cluster beside them.
+  if (!shouldJoin(config) && fresh.voters === 1 && found.voters > 1) return Promise.reject(error);
   return new Promise((resolve) => {
     recoverIdentity(disk, fresh, (identity, damage) => resolve({ identity, damage }));
   });

@@ -37,30 +37,38 @@ function rebuiltIdentity(disk: ReadableDisk, { name, initialCluster }: Settings)
   const { saved, stranded } = salvage(disk);
   const entry = [...saved.entries, ...stranded].findLast(({ kind }) => kind === "config");
   const newest = entry ? decodeConfiguration(entry.data) : saved.snapshot?.configuration;
-  const bootstrap = newest ?? initialConfiguration(initialCluster ?? knownFounders(disk, name));
+  const peers = savedPeers(disk);
+  // The log has no configuration until the first change, or may have lost it.
+  const founders = new Map(initialCluster ?? [[name, ""]]);
+  for (const id of peers) if (!founders.has(id)) founders.set(id, "");
+  const bootstrap = newest ?? initialConfiguration(founders);
   const { members, voters } = bootstrap;
-  const own = members.find((each) => members.length === 1 || each.profile?.name === name);
+  const own = members.find(({ id, profile }) =>
+    // If the only member is a peer, this node was removed.
+    members.length === 1 ? !peers.includes(id) : profile?.name === name,
+  );
   const known = { id: own?.id ?? name, voters: voters.length, bootstrap };
   return { ...known, cluster: "", incarnation: "", joined: true, since: 0 };
 }
 
-/** The log has no configuration until the first change. Until then, every peer is a founder. */
-function knownFounders(disk: ReadableDisk, name: NodeId): Map<NodeId, string> {
-  const founders = new Map([[name, ""]]);
+/** The nodes that this one has heard from. Some of them may have been removed since. */
+function savedPeers(disk: ReadableDisk): readonly NodeId[] {
   try {
-    for (const id of readPeers(disk).keys()) founders.set(id, "");
+    return [...readPeers(disk).keys()];
   } catch (error) {
-    if (!(error instanceof DamageError)) throw error;
+    if (error instanceof DamageError) return [];
+    throw error;
   }
-  return founders;
 }
 
 /** Says how a damaged node gets its data from other members. Returns null if there are none. */
-export function rebuildAdvice({ voters, joined }: NodeIdentity, dataDir: string): string | null {
+export function rebuildAdvice({ identity, damage }: Survivor, dataDir: string): string | null {
+  const { id, voters, joined, bootstrap } = identity;
   const rebuild = `move ${dataDir} away, and start this node with an empty --data-dir`;
   if (!joined) return `This node has never served a request: ${rebuild}`;
-  if (voters === 1) return null;
-  return canRecover(voters)
+  // Only a rebuilt identity has the newest configuration.
+  if (voters === 1 && (damage === null || bootstrap.voters.includes(id))) return null;
+  return voters === 1 || canRecover(voters)
     ? `The other members have the data. To rebuild this node, ${rebuild}, and with --join if ` +
         "its flags name no other current member"
     : "The other member has the data. Make it a cluster of one with quorate recover. To rebuild " +

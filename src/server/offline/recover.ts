@@ -87,7 +87,7 @@ export async function recover(
   return withLockedDisk(path, async (disk) => {
     const { identity: survivor, damage } = checkedSurvivorIn(disk, config);
     const found = damage ?? openIntact(disk, survivor);
-    const advice = rebuildAdvice(survivor, dataDir);
+    const advice = rebuildAdvice({ identity: survivor, damage }, dataDir);
     const opened =
       found instanceof DamageError
         ? acceptDamage(disk, found, { ...options, advice })

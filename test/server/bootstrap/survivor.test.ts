@@ -56,3 +56,13 @@ test("a damaged peers.json does not prevent the recovery", async () => {
   writeFileSync(join(dataDir, PEERS_FILE), "damaged");
   expect(await recovered(dataDir)).toMatchObject({ lastIndex: 1 });
 });
+
+test.each([
+  ["removed node", {}],
+  ["leaving node", { outgoing: ["n1", "n2"] }],
+  ["learner", { learners: ["n1"] }],
+])("recover does not take a %s for the only voter", async (_what, others) => {
+  const data = encodeConfiguration(configurationOf({ voters: ["n2"], ...others }));
+  const dataDir = await directoryOf(["n2", "n3"], { kind: "config", data });
+  await expect(recovered(dataDir)).rejects.toThrow("The other members have the data");
+});

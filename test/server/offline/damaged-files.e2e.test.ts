@@ -228,3 +228,19 @@ test("a node that is now alone keeps its log, although its flags name three foun
   );
   expect(readdirSync(member.dataDir).join()).not.toContain(".damaged");
 });
+
+test("a member that has only peers.json left does not found a new cluster", async () => {
+  await using cluster = await Cluster.start({ size: 1 });
+  const member = cluster.member("n1");
+  await quorate(["put", "key", "value", "-e", member.url]);
+  (await cluster.createJoiner("n2")).start();
+  await until("n1 has saved its peer", () => existsSync(join(member.dataDir, "peers.json")));
+  await member.kill();
+  const lost = readdirSync(member.dataDir).filter((name) => name !== "peers.json");
+  for (const name of lost) rmSync(join(member.dataDir, name), { recursive: true });
+  for (const without of [[], ["initial-cluster"]]) {
+    const node = member.start({}, without);
+    await until("the node is ready or exits", async () => node.exit ?? (await member.isReady()));
+    expect(refusalOf(node)).toMatch(/^identity.json is missing.* To rebuild .* restore a backup$/);
+  }
+});
