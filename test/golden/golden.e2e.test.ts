@@ -75,7 +75,9 @@ function hashOf(store: KvStore): string {
 }
 
 test("golden directories exist for every released version", () => {
-  expect(versions).toEqual(expect.arrayContaining(["v0.1", "v0.2", "v0.3", "v0.4", "v0.5"]));
+  expect(versions).toEqual(
+    expect.arrayContaining(["v0.1", "v0.2", "v0.3", "v0.4", "v0.5", "v0.6"]),
+  );
 });
 
 describe.each(versions)("the data directories written by %s", (version) => {

@@ -12,6 +12,7 @@ export const RELEASES = [
   { commit: "8ca786a", format: 4, readBytesMax: 16 * MIB },
   { commit: "df0944e", format: 5, readBytesMax: 16 * MIB },
   { commit: "5cd175f", format: 5, readBytesMax: 16 * MIB },
+  { commit: "09617ae", format: 5, readBytesMax: 16 * MIB },
 ] as const;
 
 export interface Recorded {
