@@ -27,7 +27,7 @@ cluster = $(if $(or $(is_dir_set),$(shell $(processes) hello >/dev/null 2>&1 && 
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-docker test-e2e test-oldest test-full format build release audit clean sim sim-archive chaos soak drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage bench-wear screenshots proto site site-preview npm docker
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-docker test-e2e test-oldest test-full format build release audit clean sim sim-liveness sim-archive chaos soak drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage bench-wear screenshots proto site site-preview npm docker
 
 ##@ Setup
 
@@ -130,6 +130,10 @@ test-full: $(stamp) ## Run all tests, including chaos, power cuts, the model che
 sim: $(stamp) ## Simulate clusters with injected faults: make sim SECONDS=600 JOBS=2
 	@node_modules/.bin/node test/verify/sim/main.ts --seconds $(or $(SECONDS),60) --jobs $(or $(JOBS),1) \
 		--base "$(shell git rev-parse --short HEAD 2>/dev/null)-"
+
+sim-liveness: $(stamp) ## Simulate a healthy majority beside lasting faults: make sim-liveness SEEDS=2000 JOBS=2
+	@node_modules/.bin/node test/verify/sim/main.ts --base liveness- --seeds $(or $(SEEDS),2000) \
+		--from $(or $(FROM),1) --jobs $(or $(JOBS),1)
 
 sim-archive: $(stamp) ## Simulate backups and the log archive: make sim-archive SEEDS=500
 	@node_modules/.bin/node test/verify/sim/archive-main.ts --seeds $(or $(SEEDS),500) --from $(or $(FROM),1)

@@ -11,7 +11,7 @@ const DETERMINISM_CHECK_EVERY = 50;
 const REPORT_MS = 1_000;
 
 const port = must(parentPort, "not running in a worker thread");
-const { base, from, step, seconds } = workerData as SeedShare;
+const { base, from, end, step, seconds } = workerData as SeedShare;
 const endsAt = cpuTimeMs() + seconds * 1_000;
 let reportAt = performance.now() + REPORT_MS;
 let totals = NO_TOTALS;
@@ -39,7 +39,7 @@ async function checkDeterminism(scenario: Scenario): Promise<Failure | null> {
   };
 }
 
-for (let seed = from; cpuTimeMs() < endsAt; seed += step) {
+for (let seed = from; seed < end && cpuTimeMs() < endsAt; seed += step) {
   const scenario = scenarioOf(`${base}${seed}`);
   const run = await runScenario(scenario, { trace: false });
   if (run.kind === "failure") {

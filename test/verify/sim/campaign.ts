@@ -9,6 +9,8 @@ export interface CampaignOptions {
   /** Each seed is this prefix plus a number that starts at `from`. */
   readonly base: string;
   readonly from: number;
+  /** The campaign also ends after this many seeds. */
+  readonly seeds: number;
   /** Called about once a second. */
   readonly onProgress: (totals: Totals) => void;
 }
@@ -28,6 +30,8 @@ export interface Totals {
 export interface SeedShare {
   readonly base: string;
   readonly from: number;
+  /** The first number that is not run. */
+  readonly end: number;
   readonly step: number;
   /** CPU time, not wall time. */
   readonly seconds: number;
@@ -57,12 +61,12 @@ export const NO_TOTALS: Totals = {
 
 /** Ends at the first failure. */
 export async function runCampaign(options: CampaignOptions): Promise<CampaignResult> {
-  const { jobs, seconds, base, from, onProgress } = options;
+  const { jobs, seconds, base, from, seeds, onProgress } = options;
   const sometimes = new RareStateCounter();
   let totals = NO_TOTALS;
   let failure: Failure | null = null;
   const workers = Array.from({ length: jobs }, (_, at) => {
-    const workerData: SeedShare = { base, from: from + at, step: jobs, seconds };
+    const workerData: SeedShare = { base, from: from + at, end: from + seeds, step: jobs, seconds };
     return new Worker(new URL("./campaign-thread.ts", import.meta.url), { workerData });
   });
   const stop = () => Promise.all(workers.map((worker) => worker.terminate()));

@@ -39,6 +39,8 @@ interface ClientCall {
   readonly node: SimNode;
   readonly request: ClientRequest;
   readonly idempotencyKey: string | null;
+  /** A probe has the longest timeout, and never reads by the leader's lease. */
+  readonly isProbe?: boolean;
 }
 
 export class Clients {
@@ -60,7 +62,12 @@ export class Clients {
     this.deps = deps;
     this.workload = new Workload(deps.random);
     this.keys = Array.from({ length: deps.options.keys }, () => this.newKeys());
-    for (let i = 0; i < deps.options.clients; i++) this.later(this.newClient());
+    this.start();
+  }
+
+  start(): void {
+    this.isStopped = false;
+    for (let i = 0; i < this.deps.options.clients; i++) this.later(this.newClient());
   }
 
   /** All operations, completed or in flight. */
@@ -85,6 +92,16 @@ export class Clients {
         },
       );
     }
+  }
+
+  /** Sends one write or linearizable read to the node, without a retry. */
+  probe(node: SimNode, op: "put" | "get", done: (isOk: boolean) => void): void {
+    const client = this.newClient();
+    // A new key needs space, and a key of the other clients exposes a stale read.
+    const [key] = (op === "put" ? this.newKeys() : this.nextKeys()).names;
+    const request = { op, key, in: op === "put" ? { value: "probe" } : {} } as ClientRequest;
+    const call = { client, node, request, idempotencyKey: null, isProbe: true };
+    this.sendAndRecord(call, ({ outcome }) => done(outcome === "ok"));
   }
 
   /** Reads every key ever used from this node, and retries each read until it succeeds. */
@@ -245,7 +262,7 @@ export class Clients {
   }
 
   private sendOnce(clientCall: ClientCall, done: (ending: RequestResult) => void): void {
-    const { client, node, request, idempotencyKey } = clientCall;
+    const { client, node, request, idempotencyKey, isProbe } = clientCall;
     const { events, services, random, options } = this.deps;
     let isOver = false;
     const end = (ending: RequestResult) => {
@@ -259,8 +276,8 @@ export class Clients {
       const service = services.serviceOf(node);
       if (service === null) return;
       services.hasSettled = true;
-      const timeoutMs = random.pick(TIMEOUTS_MS);
-      const isLeased = options.leaseMs > 0 && random.chance(70);
+      const timeoutMs = isProbe ? Math.max(...TIMEOUTS_MS) : random.pick(TIMEOUTS_MS);
+      const isLeased = !isProbe && options.leaseMs > 0 && random.chance(70);
       const consistency = isLeased ? "lease" : "linearizable";
       const call = { ...callWithTimeout(timeoutMs, services.clockOf(node)), idempotencyKey };
       const reading = { consistency, maxStaleMs: null, minRevision: null } as const;

@@ -3,6 +3,7 @@ import { setImmediate as othersHaveRun } from "node:timers/promises";
 import { assert, must } from "../../../src/lib/assert.ts";
 import { BOUNDARIES } from "../../support/aged-state.ts";
 import { Prng } from "../../support/prng.ts";
+import { NO_QUOTA } from "../../../src/core/kv/state.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
 import { checkHistory } from "../checker/linearizable.ts";
 import { checkWitness } from "../checker/witness.ts";
@@ -15,6 +16,7 @@ import { hasProgressed, hasConverged } from "./convergence.ts";
 import { startFloods } from "./floods.ts";
 import { Joining } from "./joining.ts";
 import { Forger } from "./forger.ts";
+import { Liveness, livenessOptions } from "./liveness.ts";
 import { MemberStates } from "./member-states.ts";
 import { SimNetwork } from "./network.ts";
 import { drawOptions, ELECTION_MS, type SwarmOptions } from "./options.ts";
@@ -48,6 +50,8 @@ export interface Scenario {
   readonly boundary?: number;
   /** Replaces the scheduled faults. */
   readonly slowdown?: Slowdown;
+  /** After the scheduled faults, only a majority is healed. */
+  readonly isLiveness?: boolean;
 }
 
 /** The statistics of a run. */
@@ -73,11 +77,14 @@ const STEPS_MAX = 5_000_000;
 
 /**
  * Derives a scenario from a seed. Seeds that end in 0 start below 2^31 or 2^32, in turn. Those that
- * end in 25, 35 and so on up to 95 run on slow hardware.
+ * end in 25, 35 and so on up to 95 run on slow hardware. Those that end in 3, or begin with
+ * `liveness`, run in the liveness mode.
  */
 export function scenarioOf(seed: string): Scenario {
-  const options = drawOptions(new Prng(`${seed}/options`));
-  if (/[2-9]5$/.test(seed))
+  const isLiveness = /^liveness|3$/.test(seed);
+  const drawn = drawOptions(new Prng(`${seed}/options`));
+  const options = isLiveness ? livenessOptions(new Prng(`${seed}/liveness`), drawn) : drawn;
+  if (!isLiveness && /[2-9]5$/.test(seed))
     return { seed, schedule: [], ...drawSlowdown(new Prng(`${seed}/slow`), options) };
   const troubles = drawSchedule(new Prng(`${seed}/trouble`), options);
   const changes = drawChanges(new Prng(`${seed}/members`), options);
@@ -85,7 +92,8 @@ export function scenarioOf(seed: string): Scenario {
   const shutdowns = drawShutdowns(new Prng(`${seed}/shutdowns`), options);
   const [, tens] = /(\d)0$/.exec(seed) ?? [];
   const aged = tens !== undefined && { boundary: BOUNDARIES[Number(tens) % 2] };
-  return { seed, options, ...aged, schedule: [...troubles, ...changes, ...fills, ...shutdowns] };
+  const schedule = [...troubles, ...changes, ...fills, ...shutdowns];
+  return { seed, options, ...aged, schedule, isLiveness };
 }
 
 export class SimCluster {
@@ -96,6 +104,7 @@ export class SimCluster {
   readonly nodes: readonly SimNode[];
   /** The nodes that currently have a machine. Clients send requests only to these. */
   private readonly present: SimNode[] = [];
+  private readonly network: SimNetwork;
   private readonly checker: Checker;
   private readonly promises: DurabilityChecker;
   private readonly rareStates: RareStates;
@@ -115,13 +124,14 @@ export class SimCluster {
     scenario: Scenario,
     { trace: keepTrace, lines }: { readonly trace: boolean; readonly lines: string[] },
   ) {
-    const { seed, options, schedule, boundary } = scenario;
+    const { seed, options, schedule, boundary, isLiveness } = scenario;
     this.scenario = scenario;
     this.lines = lines;
     this.keepTrace = keepTrace;
     const { events, sometimes } = this;
     const trace = (line: string) => this.trace(line);
     const network = new SimNetwork(events, new Prng(`${seed}/network`), { options, sometimes });
+    this.network = network;
     this.checker = new Checker(options.nodes, () =>
       sometimes.saw("an entry that a majority had on disk was replaced"),
     );
@@ -130,7 +140,9 @@ export class SimCluster {
       events,
       network,
       electionMs: ELECTION_MS,
-      capacity: () => quotaAt(events.now, options),
+      capacity: ({ headroom }) =>
+        isLiveness ? { ...NO_QUOTA, isDiskLow: headroom.isLow } : quotaAt(events.now, options),
+      probesReads: isLiveness,
     });
     this.nodes = this.makeNodes(network, trace);
     this.updatePresent();
@@ -221,6 +233,7 @@ export class SimCluster {
   async run(): Promise<SimResult> {
     await this.runFaults();
     this.troubles.end();
+    if (this.scenario.isLiveness) await this.runLastingFaults();
     await this.runUntilProgress();
     await this.readAll();
     await this.runUntilConverged();
@@ -246,6 +259,19 @@ export class SimCluster {
     const random = new Prng(`${seed}/slow steps`);
     const runWhile = (shouldContinue: () => boolean) => this.runWhile(shouldContinue);
     return new SlowHardware({ slowdown, nodes, events, random, sometimes, runWhile }).run();
+  }
+
+  private async runLastingFaults(): Promise<void> {
+    const { nodes, events, network, operators, services, clients, sessions, sometimes } = this;
+    const parts = { nodes, events, network, operators, services, clients, sessions, sometimes };
+    await new Liveness({
+      ...parts,
+      configurations: this.checker.configurations,
+      random: new Prng(`${this.scenario.seed}/lasting faults`),
+      trace: (line) => this.trace(line),
+      runWhile: (shouldContinue) => this.runWhile(shouldContinue),
+    }).run();
+    this.troubles.end();
   }
 
   private async runWhile(shouldContinue: () => boolean): Promise<void> {

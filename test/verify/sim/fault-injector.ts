@@ -147,14 +147,14 @@ export class FaultInjector {
   }
 
   private cutOff(node: SimNode, trouble: { readonly with: readonly number[]; ms: number }): void {
-    const { events, network, nodes, trace } = this.deps;
+    const { network, nodes, trace } = this.deps;
     const own = nodes.indexOf(node);
     const side = new Set([own, ...trouble.with.map((place) => (own + place) % nodes.length)]);
     const links = linksWhere(nodes.length, (from, to) => side.has(from) !== side.has(to));
     trace(`${node.id} leads, and is cut off: ${links.join(" ")}`);
     network.partition(links);
     const cut = ++this.cuts;
-    events.after(trouble.ms, () => {
+    this.later(trouble.ms, () => {
       if (this.cuts === cut) network.partition([]);
     });
   }
@@ -205,10 +205,10 @@ export class FaultInjector {
 
   /** Fills the disk temporarily. A new machine may have the name when the space is freed. */
   private fill(node: SimNode, { free, ms }: { readonly free: number; readonly ms: number }): void {
-    const { events, sometimes, trace } = this.deps;
+    const { sometimes, trace } = this.deps;
     trace(`${node.id} has ${free} bytes left on its disk`);
     node.disk.limit(free);
-    events.after(ms, () => {
+    this.later(ms, () => {
       if (node.disk.isStuck) sometimes.saw("a write waited for disk space");
       node.disk.limit(null);
     });
@@ -218,7 +218,7 @@ export class FaultInjector {
     if (!node.isRunning) return;
     node.hangDisk();
     const { generation } = node;
-    this.deps.events.after(ms, () => {
+    this.later(ms, () => {
       if (node.generation === generation) node.diskFaults.release();
     });
   }

@@ -19,6 +19,8 @@ const { values } = parseArgs({
     /** The prefix of all seeds. Pass a commit hash to get different seeds for each commit. */
     base: { type: "string", default: "" },
     from: { type: "string", default: "1" },
+    /** Runs this many seeds, however long that takes. */
+    seeds: { type: "string" },
     seed: { type: "string" },
     scenario: { type: "string" },
     trace: { type: "boolean", default: false },
@@ -74,7 +76,8 @@ async function campaign(): Promise<void> {
   const seconds = Number(values.seconds);
   const { totals, sometimes, failure } = await runCampaign({
     jobs: Number(values.jobs),
-    seconds,
+    seconds: values.seeds === undefined ? seconds : Number.POSITIVE_INFINITY,
+    seeds: Number(values.seeds ?? Number.POSITIVE_INFINITY),
     base: values.base,
     from: Number(values.from),
     onProgress,

@@ -16,6 +16,8 @@ import type { RareStateCounter } from "./rare-state-counter.ts";
 export interface Receiver {
   /** `sender` is the identity that the sender claims. */
   receive(message: Message, sender: Sender): void;
+  /** Calls `handle` once the sender of a peer call is admitted. */
+  admit(sender: Sender, handle: () => void): void;
   /** Handles the hello that peers send every second. */
   hello(sender: Sender): void;
   /** A peer rejected `asSender` because it has seen a later start of this node. */

@@ -22,6 +22,8 @@ const RARE = [
   "a leader was replaced while all disks were slow",
   "a leader was replaced while some disks were slow",
   "a leader was replaced while all processes were slow",
+  "lasting faults began during a membership change",
+  "lasting faults began beside a learner",
   "a write waited for disk space",
   "all nodes were without power at once",
   "a wiped node completed recovery",

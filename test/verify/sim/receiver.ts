@@ -45,6 +45,7 @@ export function createReceiver(deps: ReceiverDeps): Receiver {
     });
   return {
     receive: (message, sender) => hear(sender, () => node.receive([message])),
+    admit: hear,
     hello: (sender) => hear(sender, () => {}),
     refused: ({ incarnation, since, start }) =>
       run(() => {

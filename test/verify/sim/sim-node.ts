@@ -24,7 +24,7 @@ import {
   type Index,
   type NodeId,
 } from "../../../src/core/raft/types.ts";
-import { HEADROOM_CHECK_INTERVAL_MS } from "../../../src/core/storage/headroom.ts";
+import { type Headroom, HEADROOM_CHECK_INTERVAL_MS } from "../../../src/core/storage/headroom.ts";
 import { type Scrub, SCRUB_STEP_MS } from "../../../src/core/storage/scrub.ts";
 import type { Wal } from "../../../src/core/storage/wal.ts";
 import { wallClockLogger } from "../../../src/service/cluster/wall-clock.ts";
@@ -74,6 +74,7 @@ export interface SimProcess extends RestartedNode {
   readonly store: KvStore;
   readonly wal: Wal;
   readonly scrub: Scrub;
+  readonly headroom: Headroom;
   /** The node's start counter. */
   readonly start: number;
 }
@@ -227,7 +228,7 @@ export class SimNode {
       const { node, raft, wal, scrub, headroom, start, commit } = opened;
       this.identity = identity;
       this.hasLost = identity.since === null || this.isRolledBack;
-      this.life = { node, raft, store, wal, scrub, start, commit };
+      this.life = { node, raft, store, wal, scrub, headroom, start, commit };
       this.noteStart(opened);
       deps.onStart?.(this, this.life);
       node.start();
@@ -396,7 +397,7 @@ export class SimNode {
     }
   }
 
-  private presents(): Sender {
+  presents(): Sender {
     const { incarnation, since } = must(this.identity, "the node is not running");
     const { start } = must(this.life, "the node is not running");
     const { id: from, epoch } = this;

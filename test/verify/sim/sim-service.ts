@@ -21,6 +21,7 @@ import { DivergenceCheck } from "../../../src/service/cluster/divergence.ts";
 import type { ConsistencyCheck } from "../../../src/service/cluster/consistency-check.ts";
 import { KvService, type KvServiceDeps, type ServedNode } from "../../../src/service/kv-service.ts";
 import { LeaderWatch } from "../../../src/service/cluster/leader-watch.ts";
+import { READ_PROBE_INTERVAL_MS } from "../../../src/service/cluster/read-probe.ts";
 import type { PeerCalls } from "../../../src/net/peer/peer-calls.ts";
 import { PeerCallError } from "../../../src/net/peer/peer-link.ts";
 import type { EventQueue } from "./events.ts";
@@ -32,7 +33,9 @@ export interface SimServicesDeps {
   readonly network: SimNetwork;
   readonly electionMs: number;
   /** The current storage quota of each node. */
-  readonly capacity: () => Quota;
+  readonly capacity: (life: SimProcess) => Quota;
+  /** Whether nodes run the read probe, on which their readiness depends. */
+  readonly probesReads?: boolean;
   /** Returns Unix milliseconds. If omitted, revisions have no times. */
   readonly wallClock?: (node: SimNode) => number;
 }
@@ -86,7 +89,7 @@ export class SimServices {
       clientUrlOf: () => null,
       peerUrlOf: () => null,
       scrubStatus: () => life.scrub.counters(),
-      capacity: this.deps.capacity,
+      capacity: () => this.deps.capacity(life),
       formatOf: () => FORMAT,
       wallClock: this.deps.wallClock && (() => this.deps.wallClock(node)),
       audit: null,
@@ -94,6 +97,10 @@ export class SimServices {
     });
     this.served.set(node.id, { generation, service, leaders });
     service.start();
+    const probe = () => {
+      void service.readProbe.run().then(() => clock.after(READ_PROBE_INTERVAL_MS, probe));
+    };
+    if (this.deps.probesReads) service.whenCaughtUp(probe);
     const { consistencyCheck } = service;
     consistencyCheck.onCorruption((where) => this.divergenceReports.push(`${node.id} ${where}`));
     new DivergenceCheck({
@@ -227,10 +234,12 @@ export class SimServices {
             ),
           { once: true },
         );
+      if (node.generation !== generation) return;
+      const sender = node.presents();
       network.deliver(
         node.id,
         peer,
-        () => {
+        (receiver) => {
           const other = this.nodes.get(peer);
           const asked = other?.life;
           if (other === undefined || !asked) return;
@@ -242,8 +251,8 @@ export class SimServices {
             ...this.watched(asked),
             awaitCommit: asked.node.awaitCommit.bind(asked.node),
           };
-          other.run(
-            other.generation,
+          receiver.admit(
+            sender,
             this.settles(() => void ask(watched, consistencyCheck).then(answer)),
           );
         },
