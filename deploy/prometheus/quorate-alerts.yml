@@ -60,7 +60,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanize1024 }}B are free on the disk of {{ $labels.instance }}."
-          description: Free some space. The cluster refuses writes below quorate_disk_needed_bytes.
+          description: Free some space. The cluster refuses writes unless a majority has quorate_disk_needed_bytes.
 
       - alert: QuorateDataNearlyFull
         expr: >-

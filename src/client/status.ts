@@ -30,7 +30,7 @@ export interface NodeStatus {
     readonly used: number;
     /** The quota in bytes, or null if it is not known yet. */
     readonly quota: number | null;
-    /** Whether a member's disk is nearly full, so that writes that need more space are rejected. */
+    /** Whether no majority has enough disk space, so that writes that need more are rejected. */
     readonly diskLow: boolean;
   };
   /** The active alarms: `NOSPACE` or `CORRUPT`. Releases before 0.3.0 omit this. */

@@ -49,9 +49,7 @@ export function watchSpace(
     headroom.check();
     const { isLow } = headroom;
     if (isLow !== wasLow) {
-      eventLog.add(
-        isLow ? "the disk is nearly full: writes are refused" : "the disk has enough free space",
-      );
+      eventLog.add(isLow ? "the disk is nearly full" : "the disk has enough free space");
     }
     wasLow = isLow;
     if (isLow) return warnOfNode(lowDiskWarning(headroom));
@@ -74,8 +72,8 @@ export function warnOfFullDisk(log: Log): (what: string) => void {
 function lowDiskWarning({ space: { free }, needed }: Headroom): string {
   return (
     `this node's disk or its --disk-quota-bytes is nearly used up: ${mib(free)} MiB are free, ` +
-    `and ${mib(needed)} MiB are needed for the log and the next snapshot. Meanwhile the whole ` +
-    "cluster refuses writes that need more space: delete keys, free space on this disk, or raise " +
+    `and ${mib(needed)} MiB are needed for the log and the next snapshot. Writes that add data ` +
+    "are refused unless a majority has space: delete keys, free space on this disk, or raise " +
     "that quota"
   );
 }

@@ -116,19 +116,18 @@ describe.skipIf(!canMount())("three nodes with small disks (needs root)", () => 
     expect((await call(keyUrl(anyMember(2), "key4"))).status).toBe(200);
   });
 
-  test("when one disk is full, its node keeps running and all nodes refuse puts", async () => {
+  test("puts continue beside a leader whose disk is full, and it catches up later", async () => {
     for (let i = 0; i < 5; i++) await put(anyMember(i), `key${i}`, LARGE);
-    const [disk] = disks;
-    disk?.fill();
-    for (const [at] of cluster.members.entries()) {
-      await until("puts are refused", async () => {
-        const url = keyUrl(anyMember(at), "new");
-        return (await call(url, { method: "POST", body: { value: "v" } })).status === 507;
-      });
-      await remove(keyUrl(anyMember(0), `key${at}`));
-    }
-    expect(cluster.members.every((member) => member.isRunning)).toBe(true);
-    disk?.clear();
-    await canWrite();
+    const at = cluster.members.indexOf(await cluster.leader());
+    const [full, healthy] = [anyMember(at), anyMember(at + 1)];
+    disks[at].fill();
+    await until("another member leads", async () => (await cluster.leader()) !== full);
+    // This is more than the reserve, so the writes of the full node wait for space.
+    for (let i = 0; i < 5; i++) await put(healthy, `more${i}`, LARGE);
+    await until("it is not ready", async () => (await fetch(`${full.url}/readyz`)).status === 503);
+    expect(full.isRunning).toBe(true);
+    disks[at].clear();
+    await cluster.ready();
+    expect((await call(keyUrl(full, "more4"))).body["value"]).toHaveLength(MIB);
   });
 });

@@ -17,6 +17,11 @@ export function quorumReached(config: VoterSets, value: (id: NodeId) => number):
   return Math.min(majorityValue(config.voters, value), majorityValue(config.outgoing, value));
 }
 
+/** Whether the voters for which `counts` is true form a quorum. */
+export function isQuorum(config: VoterSets, counts: (id: NodeId) => boolean): boolean {
+  return quorumReached(config, (id) => (counts(id) ? 1 : 0)) > 0;
+}
+
 function majorityValue(ids: readonly NodeId[], value: (id: NodeId) => number): number {
   if (ids.length === 0) return Number.POSITIVE_INFINITY;
   // Insertion sort, descending. This runs every turn, and `sort` has a high fixed cost.

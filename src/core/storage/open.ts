@@ -5,7 +5,7 @@
  * Nothing is modified unless both are usable. Torn appends and obsolete files are then removed
  * before the first write to the log.
  */
-import { quorumReached } from "../raft/quorum.ts";
+import { isQuorum } from "../raft/quorum.ts";
 import {
   type Configuration,
   type HardState,
@@ -162,7 +162,7 @@ function checkContinuity(
 }
 
 function isOnlyVoter(configuration: Configuration, id: NodeId | undefined): boolean {
-  return quorumReached(configuration, (voter) => (voter === id ? 1 : 0)) > 0;
+  return isQuorum(configuration, (voter) => voter === id);
 }
 
 /** Whether the log has the last entry of the snapshot. If not, the log is older. */

@@ -25,7 +25,7 @@ export const status = component("Status", "The status of the node.", {
   space: z.strictObject({
     used: count.describe("used by keys, history, leases and idempotency keys"),
     quota: count.nullable().describe("the quota; null if not yet known"),
-    disk_low: z.boolean().describe("the disk of a member is nearly full"),
+    disk_low: z.boolean().describe("no majority has enough disk space"),
   }),
   alarms: z.array(z.enum(["NOSPACE", "CORRUPT"])).describe("the active alarms of the cluster"),
   backups: z

@@ -135,7 +135,7 @@ export const CLUSTER_METRICS: MetricTable<NodeComponents & { readonly hasBackups
     ({ opened }) => opened.headroom.space.total,
   ),
   quorate_disk_needed_bytes: gauge(
-    "The free disk space below which writes are refused.",
+    "The free disk space below which this node counts as nearly full.",
     ({ opened }) => opened.headroom.needed,
   ),
   quorate_disk_used_bytes: gauge(

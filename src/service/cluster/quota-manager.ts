@@ -7,12 +7,13 @@ import { FORMAT_3, FORMAT_4 } from "../../core/kv/format.ts";
 import { mayIncludeFirstRelease, NO_QUOTA } from "../../core/kv/state.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import type { RaftNode } from "../../core/driver/node.ts";
+import { isQuorum } from "../../core/raft/quorum.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import type { NodeId, Term } from "../../core/raft/types.ts";
 
 export interface QuotaManagerDeps {
-  readonly node: Pick<RaftNode<unknown>, "submit">;
+  readonly node: Pick<RaftNode<unknown>, "submit" | "status" | "transfer">;
   readonly store: Pick<KvStore, "quota" | "format" | "usedBytes">;
   readonly clock: Clock;
   /** Whether only clients may compact the history. The leader's setting applies. */
@@ -21,7 +22,7 @@ export interface QuotaManagerDeps {
   readonly isQuotaSet: boolean;
   /** Whether that quota was set through etcd's flag. The leader's setting applies. */
   readonly countsLikeEtcd?: boolean;
-  readonly timeouts: Pick<Timeouts, "absenceMs">;
+  readonly timeouts: Pick<Timeouts, "absenceMs" | "silenceMs" | "requestMs">;
 }
 
 export interface MemberCapacity {
@@ -71,9 +72,9 @@ export class QuotaManager {
     // Version 0.1 would exit on a quota command.
     if (mayIncludeFirstRelease(store)) return;
     const { quota } = store;
-    const wanted = this.#coverExistingData(
-      smallestCapacity(isComplete ? capacities : [...capacities, quota]),
-    );
+    const smallest = smallestCapacity(isComplete ? capacities : [...capacities, quota]);
+    const isDiskLow = smallest.isDiskLow && !this.#bypassLowDisks(now);
+    const wanted = this.#coverExistingData({ ...smallest, isDiskLow });
     // Members that support only format 1 cannot decode this flag.
     const keepsHistory = this.#deps.keepsHistory && store.format > 1;
     const countsLikeEtcd = this.#deps.countsLikeEtcd === true && store.format >= FORMAT_4;
@@ -88,6 +89,32 @@ export class QuotaManager {
       ...(countsLikeEtcd && { countsLikeEtcd }),
     };
     this.#submit({ type: "quota", ...wanted, ...flags });
+  }
+
+  /**
+   * Returns whether this leader reaches a quorum with enough disk space. If such a quorum may
+   * exist, moves leadership into it (docs/DESIGN-NOTES.md#full-disks).
+   */
+  #bypassLowDisks(now: Millis): boolean {
+    const { node, timeouts } = this.#deps;
+    const { id: self, configuration, followers } = node.status();
+    const hasSpace = (id: NodeId): boolean => {
+      const known = this.#capacities.get(id);
+      return known?.capacity.isDiskLow === false && now - known.at < timeouts.silenceMs;
+    };
+    const isLow = (id: NodeId): boolean => this.#capacities.get(id)?.capacity.isDiskLow === true;
+    if (!isQuorum(configuration, (id) => !isLow(id))) return false;
+    const isReached = isQuorum(configuration, hasSpace);
+    if (!isLow(self) && (isReached || now - this.#termStartedAt < timeouts.requestMs))
+      return isReached;
+    const [target] = (followers ?? [])
+      .filter(
+        ({ id, keepsUp }) =>
+          id !== self && keepsUp && hasSpace(id) && configuration.voters.includes(id),
+      )
+      .sort((a, b) => b.matchIndex - a.matchIndex);
+    if (target !== undefined) node.transfer(target.id, () => {});
+    return isReached;
   }
 
   /**

@@ -22,6 +22,7 @@ class Fixture {
   /** The formats of n1, n2 and n3; null if a member has not responded. */
   formats: readonly (number | null)[] = [1, 1, 1];
   readonly members = ["n1", "n2", "n3"] as NodeId[];
+  readonly transfers = [];
   readonly deps = {
     keepsHistory: false,
     isQuotaSet: false,
@@ -32,12 +33,18 @@ class Fixture {
         index: asIndex(1),
         isCommitted: true,
       }),
+      status: () => ({
+        id: "n1",
+        configuration: configurationOf({ voters: this.members }),
+        followers: this.members.map((id, at) => ({ id, matchIndex: at, keepsUp: true })),
+      }),
+      transfer: (target) => this.transfers.push(target),
       submit: (commands: readonly Uint8Array[]) => {
         for (const command of commands) this.store.apply(command, 1);
       },
     },
     store: this.store,
-    timeouts: { absenceMs: SILENCE_MS },
+    timeouts: { absenceMs: SILENCE_MS, silenceMs: 10_000, requestMs: 5_000 },
     clock: { now: () => this.now as Millis, after: () => () => {}, defer: () => {} },
   };
   keeper = new QuotaManager(this.deps);
@@ -59,18 +66,52 @@ test("the quota tracks the smallest capacity of all members", () => {
   const fixture = new Fixture();
   expect(fixture.report([NO_QUOTA, NO_QUOTA, NO_QUOTA])).toBe(NO_QUOTA);
   expect(fixture.report([capacity(9), capacity(5), capacity(7)])).toEqual(capacity(5));
-  expect(fixture.report([capacity(9), capacity(5, true), capacity(7)])).toEqual(capacity(5, true));
   const { commands } = fixture.store;
-  expect(fixture.report([capacity(9), capacity(5, true), capacity(7)])).toEqual(capacity(5, true));
+  expect(fixture.report([capacity(9), capacity(5), capacity(7)])).toEqual(capacity(5));
   expect(fixture.store.commands).toBe(commands);
   expect(fixture.report([capacity(9), capacity(8), capacity(7)])).toEqual(capacity(7));
+});
+
+describe("low disks", () => {
+  const [ok, low] = [capacity(9), capacity(9, true)];
+
+  test.each([
+    ["a follower", [ok, low, ok], false, []],
+    ["the leader", [low, ok, ok], false, ["n3"]],
+    ["two of three members", [low, low, ok], true, []],
+    ["a follower, beside a silent one", [ok, low, null], true, []],
+    ["the leader, beside a silent follower", [low, ok, null], true, ["n2"]],
+  ])("a low disk of %s stops writes only without a quorum", (_, capacities, isLow, transfers) => {
+    const fixture = new Fixture();
+    expect(fixture.report(capacities).isDiskLow).toBe(isLow);
+    expect(fixture.transfers).toEqual(transfers);
+  });
+
+  test("a member's space counts until it is unreachable", () => {
+    const fixture = new Fixture();
+    fixture.report([ok, low, ok]);
+    expect(fixture.report([ok, low, null]).isDiskLow).toBe(false);
+    fixture.now = 10_000;
+    expect(fixture.report([ok, low, null]).isDiskLow).toBe(true);
+    expect(fixture.transfers).toEqual([]);
+  });
+
+  test("a leader that reaches no quorum with space lets another member try", () => {
+    const fixture = new Fixture();
+    fixture.members.push("n4", "n5");
+    fixture.report([ok, low, ok, null, null]);
+    expect(fixture.transfers).toEqual([]);
+    fixture.now = 5_000;
+    fixture.report([ok, low, ok, null, null]);
+    expect(fixture.transfers).toEqual(["n3"]);
+  });
 });
 
 test("an unresponsive member's last reported capacity stays in effect for one minute", () => {
   const fixture = new Fixture();
   fixture.report([capacity(9), capacity(5, true), capacity(7)]);
   fixture.now = SILENCE_MS - 1;
-  expect(fixture.report([capacity(9), null, capacity(7)])).toEqual(capacity(5, true));
+  expect(fixture.report([capacity(9), null, capacity(7)])).toEqual(capacity(5));
   fixture.now = SILENCE_MS;
   expect(fixture.report([capacity(9), null, capacity(7)])).toEqual(capacity(7));
 });

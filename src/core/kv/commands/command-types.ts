@@ -29,7 +29,7 @@ export type Delete = Change & { readonly type: "delete" };
 export interface Quota {
   /** The limit on `usedBytes` (see quota.ts). */
   readonly bytes: number;
-  /** Set while a member's disk is nearly full. Writes that add data are then rejected. */
+  /** Set while no majority has enough disk space. Writes that add data are then rejected. */
   readonly isDiskLow: boolean;
   /** History counts as used until a client compacts it, as in etcd. Otherwise it is trimmed. */
   readonly keepsHistory?: true;
