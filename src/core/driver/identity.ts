@@ -217,11 +217,10 @@ export class PeerRegistry {
     if (known === undefined || since > known.since || (isSame && start > known.start)) {
       this.known.set(from, { incarnation, since, start });
       this.write();
-      return "later";
-    }
-    if (since < known.since) return "older";
-    if (known.incarnation !== incarnation) return "no";
-    return this.durable.get(from) === known ? "yes" : "later";
+    } else if (since < known.since) return "older";
+    else if (known.incarnation !== incarnation) return "no";
+    // A new start number is saved in the background, so a hung disk excludes no restarted peer.
+    return this.durable.get(from)?.since === since ? "yes" : "later";
   }
 
   /**

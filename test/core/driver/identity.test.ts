@@ -76,7 +76,7 @@ test("a rolled-back data directory is detected by its lower start counter", () =
   const registry = new PeerRegistry(disk);
   const second = { ...first, start: startOf(2, 7) };
   for (const peer of [{ ...first, start: startOf(1, 900) }, second]) {
-    expect(registry.admit(n2, peer)).toBe("later");
+    registry.admit(n2, peer);
     scheduler.settle();
     expect(registry.admit(n2, peer)).toBe("yes");
   }
@@ -89,7 +89,16 @@ test("a rolled-back data directory is detected by its lower start counter", () =
   expect(registry.admit(n2, second)).toBe("yes");
   // An older version, which sends no start number.
   expect(registry.admit(n2, first)).toBe("yes");
-  expect(registry.admit(n2, { ...first, start: startOf(3, 0) })).toBe("later");
+});
+
+test("a restarted peer is admitted while the disk hangs, but its older copy is not", () => {
+  const { disk, scheduler } = openRig();
+  const registry = new PeerRegistry(disk);
+  registry.admit(n2, { ...first, start: startOf(1, 0) });
+  scheduler.settle();
+  expect(registry.admit(n2, { ...first, start: startOf(2, 0) })).toBe("yes");
+  expect(registry.admit(n2, { ...first, start: startOf(2, 1) })).toBe("older");
+  expect(registry.admit(n2, { incarnation: "rebuilt", since: 9, start: 1 })).toBe("later");
 });
 
 test("any flipped bit in identity.json or peers.json is detected or harmless", () => {

@@ -36,7 +36,8 @@ export function createReceiver(deps: ReceiverDeps): Receiver {
     run(() => {
       const answer = admitted.admit(sender);
       const { from, since, start } = sender;
-      if (answer === "yes" && since !== null) copies.heard.set(from, { since, start });
+      const isSaved = peerRegistry["durable"].get(from)?.start === start;
+      if (answer === "yes" && since !== null && isSaved) copies.heard.set(from, { since, start });
       if (answer === "yes") receive();
       if (answer === "older") network.deliver(id, from, (receiver) => receiver.refused(sender));
       // A real peer would retry immediately.

@@ -274,7 +274,7 @@ export const snapshots: readonly Mutation[] = [
     edits: [
       {
         file: identity,
-        from: 'return this.durable.get(from) === known ? "yes" : "later";',
+        from: 'return this.durable.get(from)?.since === since ? "yes" : "later";',
         to: 'return this.known.has(from) ? "yes" : "later";',
       },
     ],
