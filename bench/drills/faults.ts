@@ -1,5 +1,6 @@
 /** The faults of the drills. Each works on Quorate and on etcd. */
 import { setTimeout as sleep } from "node:timers/promises";
+import { must } from "../../src/lib/assert.ts";
 import { canInject, FaultInjector } from "../../test/integration/fault-injector.ts";
 import { type ClusterOptions, ETCD, type ServerCluster } from "../etcd/cluster.ts";
 import { cpuLimitMissing, withCpuLimit } from "./cpu-limit.ts";
@@ -42,20 +43,25 @@ async function killLeader({ cluster, leader }: Target): Promise<void> {
   await sleep(FAULT_MS);
 }
 
+async function straceMissing(): Promise<string | null> {
+  return canInject() ? null : "strace is missing, or may not trace processes";
+}
+
+function delaySyncs(cluster: ServerCluster, pid: number, ms: number): Promise<FaultInjector> {
+  // Quorate's writes with an offset use O_DSYNC. etcd's are followed by a separate sync.
+  const calls = `fsync,fdatasync${cluster.kind === ETCD ? "" : ",pwrite64,pwritev"}`;
+  return FaultInjector.attachToAll(pid, calls, `delay_enter=${ms * 1_000}`);
+}
+
 /** Delays each sync of the leader, or of all members. */
 function slowDisks(name: string, syncMs: number, slowsAll: boolean): Fault {
   return {
     name,
     slowsAll,
-    missing: async () => (canInject() ? null : "strace is missing, or may not trace processes"),
+    missing: straceMissing,
     async inject({ cluster, leader }) {
-      // Quorate's writes with an offset use O_DSYNC. etcd's are followed by a separate sync.
-      const calls = `fsync,fdatasync${cluster.kind === ETCD ? "" : ",pwrite64,pwritev"}`;
       const pids = cluster.pids.filter((_, at) => slowsAll || at === leader);
-      const effect = `delay_enter=${syncMs * 1_000}`;
-      const injectors = await Promise.all(
-        pids.map((pid) => FaultInjector.attachToAll(pid, calls, effect)),
-      );
+      const injectors = await Promise.all(pids.map((pid) => delaySyncs(cluster, pid, syncMs)));
       await sleep(SLOW_DISK_MS);
       await Promise.all(injectors.map((injector) => injector.detach()));
     },
@@ -112,6 +118,19 @@ export const FAULTS: readonly Fault[] = [
     },
   },
   slowDisks("Leader's disk slow, 2 s", 2_000, false),
+  {
+    name: "Leader's disk hangs, follower restarts",
+    missing: straceMissing,
+    async inject({ cluster, leader }) {
+      const pid = must(cluster.pids[leader], "the leader is not running");
+      const follower = cluster.after(leader);
+      await cluster.kill(follower, "SIGTERM");
+      const injector = await delaySyncs(cluster, pid, SLOW_DISK_MS);
+      cluster.start(follower);
+      await sleep(SLOW_DISK_MS);
+      await injector.detach();
+    },
+  },
   slowDisks("All disks slow, 0.7 s", 700, true),
   slowDisks("All disks slow, 2 s", 2_000, true),
   {
