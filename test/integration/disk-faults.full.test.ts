@@ -12,7 +12,7 @@ describe.skipIf(!canInject())("disk faults injected with strace", () => {
   let cluster: Cluster;
   let writers: Writers;
   beforeEach(async () => {
-    cluster = await Cluster.start();
+    cluster = await Cluster.start({ partitionable: true });
     writers = new Writers(cluster.members, 16);
     await writers.more(300);
   });
@@ -81,6 +81,28 @@ describe.skipIf(!canInject())("disk faults injected with strace", () => {
     await writers.more(100);
     await expectNoLostWrites();
   });
+
+  test.each(["restarts", "has no link to it"])(
+    "the others serve if the leader's disk hangs while a follower %s",
+    async (fault) => {
+      const leader = await cluster.leader();
+      const [follower] = await cluster.followers();
+      if (fault === "restarts") await follower.stop();
+      else leader.proxy.cut(follower.name);
+      const injector = await FaultInjector.attach(leader.process.pid, `delay_enter=${HANG_MS}000`);
+      try {
+        if (fault === "restarts") follower.start();
+        await until("the old leader is not ready", async () => !(await leader.isReady()));
+        await until("the follower is ready", () => follower.isReady());
+        await writers.more(100);
+      } finally {
+        await injector.detach();
+      }
+      cluster.heal();
+      await cluster.ready();
+      await expectNoLostWrites();
+    },
+  );
 
   async function now(members: readonly Member[]): Promise<{ term: number }> {
     const statuses = await Promise.all(members.map((member) => member.status()));

@@ -266,6 +266,8 @@ export class Snapshots {
     const { from, term } = chunk;
     const isOld = term < core.term || (term === core.term && (core.leader ?? from) !== from);
     if (isOld) return respond({ type: "refused", reason: "stale_term" });
+    // A takeover would restart the transfer.
+    core.commitTimer.expectProgressBy(core.now + core.timeoutMaxMs);
     if (this.incoming === null || !this.incoming.matchesChunk(chunk)) {
       if (this.deps.disk.space().freeOnDisk < chunk.bytes) return respond(NO_SPACE);
       this.beginReceiving(chunk);

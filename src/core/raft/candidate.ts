@@ -3,8 +3,9 @@ import type { Core } from "./core.ts";
 import { becomeLeader } from "./leader.ts";
 import { isVoter } from "./membership.ts";
 import type { MessageOf } from "./message.ts";
-import { quorumReached, tally } from "./quorum.ts";
+import { isQuorum, tally } from "./quorum.ts";
 import type { Candidate } from "./role.ts";
+import { onPollResponse } from "./takeover.ts";
 import { asTerm, type NodeId } from "./types.ts";
 
 /**
@@ -15,7 +16,7 @@ import { asTerm, type NodeId } from "./types.ts";
 export function onElectionTimeout(core: Core): void {
   const { role, configuration } = core;
   if (role.kind !== "candidate") return startPreVote(core);
-  if (quorumReached(configuration, (id) => (role.votes.has(id) ? 1 : 0)) > 0) startPreVote(core);
+  if (isQuorum(configuration, (id) => role.votes.has(id))) startPreVote(core);
   else requestVotes(core, false);
 }
 
@@ -36,6 +37,7 @@ function startPreVote(core: Core): void {
 }
 
 export function onPreVoteResponse(core: Core, m: MessageOf<"preVoteResponse">): void {
+  if (core.role.kind === "follower") return onPollResponse(core, core.role, m);
   if (core.role.kind !== "precandidate" || core.role.round !== m.round) return;
   if (!isVoter(core.configuration, m.from)) return;
   core.role.votes.set(m.from, m.granted);

@@ -1,10 +1,11 @@
 /**
  * Measures how long a quorum takes to commit entries. A node judges its own disk against that, and
- * not against a fixed limit, because all disks of a cluster may be slow.
+ * not against a fixed limit, because all disks of a cluster may be slow. It also measures how
+ * long the node has seen no progress, which reveals a stalled leader (takeover.ts).
  */
 import type { Millis } from "../../lib/clock.ts";
 import type { RaftLog } from "./log.ts";
-import type { Index } from "./types.ts";
+import type { Index, Term } from "./types.ts";
 
 /**
  * A disk is as good as those of the quorum while it needs less than this multiple of their time. A
@@ -13,36 +14,74 @@ import type { Index } from "./types.ts";
 const EQUAL_DISKS_RATIO = 4;
 
 export class CommitTimer {
+  private readonly extensionMaxMs: number;
   /** The entry that is being timed, and when this node appended it. */
   private sample: { readonly index: Index; readonly at: Millis } | null = null;
   private lastMs = 0;
   /** The longest commit since this node's disk was idle or completed a write. */
   private longestMs = 0;
+  /** The duration of this node's last write. */
+  private writeMs = 0;
+  /** This node's part in the next commit. `written`: it has saved an entry that awaits it. */
+  phase: "idle" | "writing" | "written" = "idle";
+  private committed = 0;
+  /** When the phase or the commit index last changed. Null while there is no leader. */
+  private progressAt: number | null = null;
+
+  constructor(extensionMaxMs: number) {
+    this.extensionMaxMs = extensionMaxMs;
+  }
 
   /** Completes the measurement if its entry is committed or truncated, and starts the next. */
-  update({ committed, durable, lastIndex }: RaftLog, now: Millis): void {
+  update(log: RaftLog, term: Term, now: Millis): void {
+    const { committed, durable, lastIndex } = log;
     const { sample } = this;
     if (sample !== null && committed >= Math.min(sample.index, lastIndex)) {
       this.lastMs = now - sample.at;
       this.longestMs = Math.max(this.longestMs, this.lastMs);
       this.sample = null;
     }
-    if (durable >= lastIndex) this.onDurable();
+    if (durable >= lastIndex) this.longestMs = this.lastMs;
     if (committed < lastIndex) this.sample ??= { index: lastIndex, at: now };
+    const isWritten = durable > committed && log.termAt(durable) === term;
+    const phase = isWritten ? "written" : durable < lastIndex ? "writing" : "idle";
+    if (phase !== this.phase || committed !== this.committed) this.progressAt = now;
+    this.progressAt ??= now;
+    this.phase = phase;
+    this.committed = committed;
   }
 
-  onDurable(): void {
+  /** The node does not count as stalled before `time`, unless it makes progress first. */
+  expectProgressBy(time: number): void {
+    this.progressAt = time;
+  }
+
+  stalledMs(now: Millis): number {
+    return now - (this.progressAt ?? now);
+  }
+
+  /** How long a write may take on a disk that is as good as this node's. */
+  get equalDiskMs(): number {
+    return EQUAL_DISKS_RATIO * this.writeMs;
+  }
+
+  onDurable(writeMs: number): void {
+    this.writeMs = writeMs;
     this.longestMs = this.lastMs;
   }
 
   /** Discards the measurement, because an election says nothing about the disks. */
   onElection(): void {
     this.sample = null;
+    this.progressAt = null;
   }
 
   /** How long a write may take on a disk that is as good as those of the quorum. */
   allowedMs(now: Millis): number {
     const waitingMs = this.sample === null ? 0 : now - this.sample.at;
-    return EQUAL_DISKS_RATIO * Math.max(this.longestMs, waitingMs);
+    // A stall of all disks that has ended excuses this disk only for a limited further time.
+    const { longestMs, lastMs, extensionMaxMs } = this;
+    const pastMs = Math.min(EQUAL_DISKS_RATIO * longestMs, longestMs + extensionMaxMs);
+    return Math.max(EQUAL_DISKS_RATIO * Math.max(lastMs, waitingMs), pastMs);
   }
 }

@@ -64,7 +64,7 @@ export class Core {
   readonly log: RaftLog;
   readonly configurations: ConfigurationHistory;
   readonly reads = new ReadQueue();
-  readonly commitTimer = new CommitTimer();
+  readonly commitTimer: CommitTimer;
   now: Millis;
   term: Term;
   vote: NodeId | null;
@@ -142,6 +142,7 @@ export class Core {
     this.durableTerm = this.term;
     this.snapshot = saved.snapshot;
     this.log = new RaftLog(saved);
+    this.commitTimer = new CommitTimer(EXTENSION_ELECTIONS_MAX * options.electionMs);
     this.baseline = this.sampleBaseline();
     this.configurations = new ConfigurationHistory(
       saved.snapshot?.index ?? asIndex(0),
@@ -304,6 +305,11 @@ export class Core {
     return Math.max(electionMs, pauseMs?.() ?? 0) + extensionMs;
   }
 
+  /** The longest wait for one step of a slow disk. */
+  get timeoutMaxMs(): number {
+    return this.timeoutMs(Number.POSITIVE_INFINITY);
+  }
+
   /**
    * Whether this node recently heard from a leader of this term. If so it grants no votes (§4.2.3
    * of the thesis), so that a node that is cut off from the leader cannot disrupt the cluster.
@@ -359,7 +365,7 @@ export class Core {
   /** Returns the changes to persist since the last call, or null if there are none. */
   takeWrite(): Write | null {
     if (this.leader === null) this.commitTimer.onElection();
-    else this.commitTimer.update(this.log, this.now);
+    else this.commitTimer.update(this.log, this.term, this.now);
     const reset = this.restore;
     const entries = this.log.takeUnwritten();
     if (!this.hardStateChanged && entries.length === 0 && reset === null) return null;
@@ -381,10 +387,10 @@ export class Core {
       // votes, after a write that is already in progress.
       if (hardState !== null && this.leader === null) this.resetElectionTimer(2 * (this.now - at));
       if (lastIndex > this.log.durable) this.log.durable = asIndex(lastIndex);
+      this.commitTimer.onDurable(this.now - at);
       this.writes.shift();
     }
     this.persistedAt = this.now;
-    this.commitTimer.onDurable();
   }
 
   get isWriting(): boolean {

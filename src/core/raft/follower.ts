@@ -5,10 +5,12 @@ import { campaign, onElectionTimeout } from "./candidate.ts";
 import type { Core } from "./core.ts";
 import type { RaftLog } from "./log.ts";
 import type { MessageOf } from "./message.ts";
+import { isStalledBefore, onTakeoverRequest, pollIfStalled } from "./takeover.ts";
 import { asIndex, type Index, type NodeId, type Position, type Term } from "./types.ts";
 
 /** Campaigns when the election timer has run out. Candidates use the same timer. */
 export function onFollowerTick(core: Core): void {
+  if (core.role.kind === "follower") pollIfStalled(core, core.role);
   if (core.now < core.electionAt) return;
   // The node's own vote would wait for the pending write, which may never complete.
   if (core.mayCampaign && !core.isWriting) onElectionTimeout(core);
@@ -35,7 +37,8 @@ export function onAppend(core: Core, m: MessageOf<"append">): void {
     return core.reply(m.from, { type: "appendRejected", prevIndex: m.prevIndex, hint, hintTerm });
   }
   // A full log waits for the snapshot that shortens it. The leader sends the entries again.
-  if (core.isSavingSnapshot && log.bytes > core.options.logBytesMax) return;
+  if (core.isSavingSnapshot && log.bytes > core.options.logBytesMax)
+    return core.commitTimer.expectProgressBy(core.now);
   for (const entry of m.entries) {
     if (log.has(entry.index, entry.term)) continue; // Duplicate.
     if (entry.index <= core.acknowledged) return core.markRolledBack();
@@ -128,6 +131,7 @@ export function finishRecovery(core: Core): void {
  */
 export function onTimeoutNow(core: Core, m: MessageOf<"timeoutNow">): void {
   const { role } = core;
+  if (role.kind === "leader") return onTakeoverRequest(core, role, m.from);
   if (role.kind !== "follower" || (role.leader !== null && role.leader !== m.from)) return;
   if (core.mayCampaign && !core.diskHangsAt(core.now)) campaign(core, true);
 }
@@ -139,7 +143,10 @@ export function onTimeoutNow(core: Core, m: MessageOf<"timeoutNow">): void {
 export function onPreVote(core: Core, m: MessageOf<"preVote">): void {
   if (m.term === core.term) noteStepDown(core, m.from);
   const isFree = core.termIsDurable && mayVote(core, false);
-  const granted = m.term >= core.term && isFree && isUpToDate(core, m);
+  // A takeover needs no comparison of the logs, because a transfer completes its target's log.
+  const supportsTakeover =
+    mayVote(core, true) && isStalledBefore(core, { index: m.lastIndex, term: m.lastTerm });
+  const granted = (m.term >= core.term && isFree && isUpToDate(core, m)) || supportsTakeover;
   core.reply(m.from, { type: "preVoteResponse", round: m.round, granted });
   if (granted) giveWay(core, m.from);
 }

@@ -104,6 +104,8 @@ export function lastQuorumContact(core: Core, leader: Leader, now: Millis): numb
   return quorumReached(core.configuration, (id) => {
     if (id === core.id) return now;
     const progress = leader.progress.get(id);
+    // A hung disk may never deliver the snapshot, and without entries no follower can take over.
+    if (progress?.mode === "snapshot" && core.writingMs(now) >= core.timeoutMaxMs) return 0;
     return progress === undefined || progress.recoveringAs !== null ? 0 : progress.heardAt;
   });
 }

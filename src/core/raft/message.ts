@@ -71,7 +71,10 @@ export type MessageBody =
   | { readonly type: "heartbeatResponse"; readonly readSeq: number }
   /** The response of a recovering node to a heartbeat (recovering.ts). */
   | { readonly type: "recoveryRequest"; readonly incarnation: string }
-  /** Asks the receiver to campaign at once (§3.10 of the thesis). There is no response. */
+  /**
+   * Asks a follower to campaign at once (§3.10 of the thesis), or a leader to transfer leadership
+   * to the sender. Leaders before 0.7.0 ignore it. There is no response.
+   */
   | { readonly type: "timeoutNow" }
   /** The `leaderCommit` of AppendEntries alone. There is no response. */
   | { readonly type: "commit"; readonly commit: Index }

@@ -9,6 +9,8 @@ export interface Follower {
   readonly kind: "follower";
   /** The leader of this term, or null if none is known. */
   readonly leader: NodeId | null;
+  /** The latest poll for a takeover from that leader (takeover.ts). */
+  poll?: { readonly at: Millis; readonly votes: Map<NodeId, boolean> };
 }
 
 export interface Precandidate {

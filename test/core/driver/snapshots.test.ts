@@ -156,6 +156,21 @@ function sendAllButLast(file: Uint8Array): number {
   return offset;
 }
 
+test("a node that receives a snapshot supports a takeover only if the chunks stop", () => {
+  const grantsAt = (now) => {
+    const receive = (body) =>
+      raft.step({ type: "message", message: { to: n1, term: 1, ...body } }, now);
+    receive({ from: n2, type: "heartbeat", commit: 0, readSeq: 0 });
+    receive({ from: "n3", type: "preVote", round: 1, lastIndex: 9, lastTerm: 1 });
+    const { write, messages } = raft.drain();
+    if (write !== null) raft.step({ type: "persisted", write: write.number }, now);
+    return messages.some(({ granted }) => granted);
+  };
+  grantsAt(0);
+  sendAllButLast(peerSnapshotFile());
+  expect([grantsAt(3_000), grantsAt(7_000)]).toEqual([false, true]);
+});
+
 test("a received snapshot reaches Raft only after its last chunk and rename are durable", () => {
   const file = peerSnapshotFile();
   const response = send(file, sendAllButLast(file));

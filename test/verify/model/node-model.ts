@@ -357,7 +357,7 @@ function normalizeTime(core: Core, writes: readonly PendingWrite[]): readonly Pe
   core.heardLeaderAt = null;
   core.round = 0;
   clock.lastTickAt = NOW;
-  clock.commitTimer = new CommitTimer();
+  clock.commitTimer = new CommitTimer(0);
   const before = clock.writeNumber - clock.writes.length;
   clock.writeNumber -= before;
   for (const write of clock.writes) {

@@ -8,6 +8,7 @@ import { recoveringNodes } from "./catalogue/recovering.ts";
 import { elections } from "./catalogue/elections.ts";
 import { etcd } from "./catalogue/etcd.ts";
 import { leadership } from "./catalogue/leadership.ts";
+import { liveness } from "./catalogue/liveness.ts";
 import { members } from "./catalogue/members.ts";
 import { ranges } from "./catalogue/ranges.ts";
 import { replication } from "./catalogue/replication.ts";
@@ -33,6 +34,7 @@ import type { Mutation } from "./mutation.ts";
 export const catalogue: readonly Mutation[] = [
   ...elections,
   ...slowDisks,
+  ...liveness,
   ...replication,
   ...members,
   ...leadership,

@@ -32,12 +32,16 @@ export class LastingFaults {
   /** Breaks the faulty nodes and their links, and restarts some healthy nodes, in any order. */
   begin(healthy: readonly SimNode[], faulty: readonly SimNode[]): void {
     const { random } = this.deps;
+    // With a bridge, the faulty nodes reach each other and one healthy node: a quorum of their own.
+    const bridge = random.chance(40) ? random.pick(healthy) : null;
     const cutPercent = random.pick([0, 15, 30, 50]);
+    const isCut = (other: SimNode) =>
+      bridge === null ? random.chance(cutPercent) : other !== bridge && healthy.includes(other);
     for (const node of faulty) {
       this.soon(() => this.breakDisk(node));
       if (random.chance(30)) this.soon(() => this.breakProcess(node));
       for (const other of [...healthy, ...faulty]) {
-        if (other === node || !random.chance(cutPercent)) continue;
+        if (other === node || !isCut(other)) continue;
         const [out, back] = [`${node.id}>${other.id}`, `${other.id}>${node.id}`];
         this.soon(() => this.cutLinks(random.pick([[out], [back], [out, back]])));
       }

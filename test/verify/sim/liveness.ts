@@ -8,6 +8,7 @@ import { LastingFaults, type LastingFaultsDeps, ONSET_MS } from "./lasting-fault
 import type { Operators } from "./operators.ts";
 import { ELECTION_MS, type SwarmOptions } from "./options.ts";
 import type { RareStateCounter } from "./rare-state-counter.ts";
+import { linksWhere } from "./schedule.ts";
 import type { Sessions } from "./sessions.ts";
 import { leaderOf, type SimNode } from "./sim-node.ts";
 import type { SimServices } from "./sim-service.ts";
@@ -71,11 +72,14 @@ export class Liveness {
     const { nodes, random, clients, sessions, trace } = this.deps;
     // A write reveals a hung disk, so some clusters get none at first.
     const isIdle = random.chance(20);
+    // Most runs need a leader, so that the faults can hit it.
+    if (random.chance(60)) await this.wait(6 * ELECTION_MS);
     if (isIdle) {
       clients.stop();
       sessions.stop();
       await this.wait(20 * ELECTION_MS);
     } else if (random.chance(30)) await this.beginChange();
+    else if (random.chance(40)) await this.leaveBehind();
     const majority = await this.pickMajority();
     this.majority = majority;
     trace(`lasting: ${majority.map(({ id }) => id).join(" ")} are healthy`);
@@ -99,6 +103,15 @@ export class Liveness {
     return this.wait(random.between(1, 30));
   }
 
+  /** Isolates a follower for a while, so that it may need a snapshot from a faulty leader. */
+  private async leaveBehind(): Promise<void> {
+    const { nodes, network, random } = this.deps;
+    const at = nodes.indexOf(random.pick(nodes.filter((node) => !node.leads)));
+    network.partition(linksWhere(nodes.length, (from, to) => from === at || to === at));
+    await this.wait(8 * ELECTION_MS);
+    network.partition([]);
+  }
+
   /** Picks a majority from which no node can be left out. Mostly it excludes the leader. */
   private async pickMajority(): Promise<readonly SimNode[]> {
     const { nodes, operators, events, random, runWhile } = this.deps;
@@ -119,9 +132,13 @@ export class Liveness {
 
   /** Whether the nodes are a quorum, however the membership changes in progress end. */
   private isMajority(nodes: readonly SimNode[]): boolean {
+    const present = this.deps.nodes.filter(({ isPresent }) => isPresent);
     return this.deps.configurations.possible.every((config) => {
       const members = nodes.filter(({ id, epoch }) => memberOf(config, id)?.epoch === epoch);
-      return hasIntactQuorum(config, (id) => !members.some((node) => node.id === id));
+      // A joining member without a machine is never promoted.
+      const existing = config.members.filter(({ id }) => present.some((node) => node.id === id));
+      const isMissing = (id: string) => !members.some((node) => node.id === id);
+      return hasIntactQuorum({ ...config, members: existing }, isMissing);
     });
   }
 
@@ -141,7 +158,8 @@ export class Liveness {
       const failed = await this.failingAmong(due, operations);
       if (due.length === 0 || failed.length > 0) steadyFrom = events.now;
       assert(steadyFrom - startedAt <= BOUND_ELECTIONS * ELECTION_MS, () => {
-        return `a healthy majority does not serve ${operations.join(" and ")}: ${this.describeLeader()}`;
+        const what = operations.join(" and ");
+        return `a healthy majority does not serve ${what}: ${this.describeLeader()}`;
       });
     }
     trace(`lasting: steady after ${steadyFrom - startedAt} ms`);

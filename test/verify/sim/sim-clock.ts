@@ -36,8 +36,7 @@ export class SimClock {
       if (held !== this.held) return; // The process has exited during the pause.
       this.wake();
       this.wokeAt = events.now;
-      this.held = [];
-      for (const run of held) run();
+      for (const run of held.splice(0)) run();
     });
   }
 
@@ -60,7 +59,8 @@ export class SimClock {
       nowWithSuspend: () => events.now * this.rate,
       defer: (turn) => events.after(0, () => run(turn)),
       after: (ms, action) => {
-        events.after(ms / this.rate, () => run(action));
+        // A delay below the precision of the clock would repeat forever.
+        events.after(ms > 0 ? Math.max(ms / this.rate, 1e-6) : 0, () => run(action));
         return () => {};
       },
       labelWork: () => {},

@@ -44,6 +44,14 @@ test.each([
   expect(run.kind === "failure" ? run.error : "").toBe("");
 });
 
+test.each(sized([5, 6, 33, 42], [5, 6, 33, 35, 42, 144, 266, 455]))(
+  "liveness seed %i: a healthy majority serves beside lasting faults",
+  async (seed) => {
+    const run = await runScenario(scenarioOf(`liveness-${seed}`), { trace: false });
+    expect(run.kind === "failure" ? run.error : "").toBe("");
+  },
+);
+
 test("a seed always produces the same trace, and different seeds differ", async () => {
   const hashes = new Set();
   for (const seed of sized(["1"], ["1", "2", "17", "a seed can be any text"])) {

@@ -127,8 +127,8 @@ export const leadership: readonly Mutation[] = [
     edits: [
       {
         file: follower,
-        from: "isFree && isUpToDate(core, m);",
-        to: "isFree && core.mayCampaign && isUpToDate(core, m);",
+        from: "isFree && isUpToDate(core, m))",
+        to: "isFree && core.mayCampaign && isUpToDate(core, m))",
       },
     ],
   },

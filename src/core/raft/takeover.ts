@@ -1,0 +1,50 @@
+/**
+ * Replaces a leader that sends heartbeats but cannot commit, if the other voters could
+ * (docs/DESIGN-NOTES.md#stalled-leaders). Only they can know that, because the leader may not reach
+ * them all. So a follower polls them with a pre-vote, and then asks the leader for a transfer.
+ */
+import type { Core } from "./core.ts";
+import { isVoter } from "./membership.ts";
+import type { MessageOf } from "./message.ts";
+import { tally } from "./quorum.ts";
+import type { Follower, Leader } from "./role.ts";
+import { startTransfer } from "./transfer.ts";
+import type { NodeId, Position } from "./types.ts";
+
+/** Whether this follower has long waited for the commit of `last`, although its own disk works. */
+export function isStalledBefore(core: Core, last: Position): boolean {
+  const { role, log, now, commitTimer, options } = core;
+  // A silent leader is replaced by an election, which polls would only delay.
+  if (role.kind !== "follower" || !core.hasLiveLeader) return false;
+  if (last.term !== core.term || last.index <= log.committed) return false;
+  const allowedMs = core.timeoutMs(commitTimer.equalDiskMs);
+  if (commitTimer.phase === "writing" || core.writingMs(now) >= allowedMs) return false;
+  return commitTimer.stalledMs(now) >= allowedMs + options.electionMs;
+}
+
+/** Polls once in each election timeout. The node keeps following, so reads continue. */
+export function pollIfStalled(core: Core, role: Follower): void {
+  const { lastIndex, lastTerm } = core.log;
+  if (!isStalledBefore(core, { index: lastIndex, term: lastTerm }) || !core.mayCampaign) return;
+  if (role.poll !== undefined && core.now - role.poll.at < core.timeoutMs()) return;
+  core.round += 1;
+  role.poll = { at: core.now, votes: new Map([[core.id, true]]) };
+  for (const { id } of core.configuration.members) {
+    if (id === core.id || id === role.leader || !isVoter(core.configuration, id)) continue;
+    core.send(id, { type: "preVote", round: core.round, lastIndex, lastTerm });
+  }
+}
+
+export function onPollResponse(core: Core, role: Follower, m: MessageOf<"preVoteResponse">): void {
+  const { poll, leader } = role;
+  if (poll === undefined || leader === null || m.round !== core.round) return;
+  poll.votes.set(m.from, m.granted);
+  if (tally(core.configuration, poll.votes) === "won") core.send(leader, { type: "timeoutNow" });
+}
+
+/** The leader must be stalled too. On a slow link, followers only learn of its commits late. */
+export function onTakeoverRequest(core: Core, leader: Leader, from: NodeId): void {
+  const isAhead = (leader.progress.get(from)?.ackedIndex ?? 0) > core.log.committed;
+  const isStalled = core.commitTimer.stalledMs(core.now) >= core.options.electionMs;
+  if (isAhead && isStalled) startTransfer(core, from);
+}
