@@ -136,7 +136,7 @@ const OTHER_NUMBERS = {
     "mvcc/slab-store.ts: KIB MIB FILL_MAX FILL_STEP ROUND_SHARE SHARED_BYTES_MAX SLAB_BYTES_MIN",
     "mvcc/slab-store.ts: IN_PLACE_BUFFER_BYTES_MIN UNUSED_BYTES_MIN UNUSED_RATIO_MAX",
     "mvcc/reclaimer.ts: STEP_ROWS STEP_BYTES",
-    "mvcc/row-sort.ts: FEW_ROWS SLICE_ROWS BUCKETS",
+    "mvcc/row-sort.ts: SLICE_ROWS BYTE_BITS SAME_KEY",
     "mvcc/rows.ts: COPIED_KEY_BYTES_MAX",
     "mvcc/version.ts: VERSION_COPY_BYTES",
   ],

@@ -10,7 +10,7 @@ import type { Key } from "./key.ts";
 import type { KeyIndex } from "./key-index.ts";
 import type { IncrementalRead } from "./range.ts";
 import { NO_ROW, type Row } from "./row-pages.ts";
-import { compareRows, inSlices, sortByKey } from "./row-sort.ts";
+import { inSlices, sortByKey } from "./row-sort.ts";
 import type { NewVersion, Rows } from "./rows.ts";
 import type { LeaseId, LiveVersion } from "./version.ts";
 import { VersionTree } from "./version-tree.ts";
@@ -79,12 +79,11 @@ export class BulkLoad {
     const { rows, index } = this.target;
     const order = new Int32Array(rows.pages.count);
     yield* inSlices(order, (_, at) => void (order[at] = at + 1));
-    yield* sortByKey(rows, order);
+    const isRepeated = yield* sortByKey(rows, order);
     let newest = NO_ROW;
     yield* inSlices(order, (row, at) => {
       newest = this.follow(newest, row);
-      const next = order[at + 1];
-      if (newest === NO_ROW || (next !== undefined && compareRows(rows, [row, next]) === 0)) return;
+      if (newest === NO_ROW || isRepeated(at + 1)) return;
       index.load(newest);
       const lease = rows.leaseOf(newest);
       if (lease !== undefined) onLeased(lease, rows.keyOf(newest));

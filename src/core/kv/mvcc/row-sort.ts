@@ -1,70 +1,84 @@
-/** Sorts rows by key in slices. It is a stable radix sort. */
+/**
+ * Sorts rows by key in slices. It is a stable merge sort with offset-value codes: each row records
+ * where its key differs from the key before it. Most comparisons need only these codes, and no
+ * common prefix is scanned twice. Any n keys take n log n steps, plus a step for each byte.
+ */
 import type { IncrementalRead } from "./range.ts";
 import type { Row } from "./row-pages.ts";
 import type { Rows } from "./rows.ts";
 
-/** Up to this many rows are sorted by comparisons, which is faster than counting 257 buckets. */
-const FEW_ROWS = 64;
 /** Rows are visited in random order, at up to a microsecond each. */
 const SLICE_ROWS = 1_024;
-/** One bucket for each byte, after the bucket of the keys that have ended. */
-const BUCKETS = 257;
+/** A code holds an offset and two bytes, each of which can also be the end of the key. */
+const BYTE_BITS = 9;
+/** The code of a repeated key. It is the highest, as long as keys have at most 8,000 bytes. */
+const SAME_KEY = 2 ** 30 - 1;
 
-/** Rows that are yet to be sorted. Their keys have a common prefix of `depth` bytes. */
-interface Part {
+/** Consecutive sorted runs. The first row of a run has the code 0. */
+interface Runs {
   readonly order: Int32Array;
-  readonly depth: number;
+  readonly codes: Int32Array;
 }
 
-/** Compares the keys of two rows, which are equal before `depth`. */
-export function compareRows(rows: Rows, [one, other]: readonly [Row, Row], depth = 0): number {
-  const at = rows.commonLength(one, other, depth);
+/** Compares the keys of two rows. */
+export function compareRows(rows: Rows, [one, other]: readonly [Row, Row]): number {
+  const at = rows.commonLength(one, other, 0);
   return rows.keyByte(one, at) - rows.keyByte(other, at);
 }
 
+/** Whether the sorted row at this place has the same key as the row before it. */
+type IsRepeated = (place: number) => boolean;
+
 /** Sorts `order` in place. Rows with equal keys keep their order. */
-export function* sortByKey(rows: Rows, order: Int32Array): IncrementalRead<void> {
-  const parts: Part[] = [{ order, depth: 0 }];
-  let steps = 0;
-  for (let part = parts.pop(); part !== undefined; part = parts.pop()) {
-    const { order: some, depth } = part;
-    if (some.length > FEW_ROWS) parts.push(...(yield* distribute(rows, part)));
-    else some.sort((a, b) => compareRows(rows, [a, b], depth) || a - b);
-    steps += some.length;
-    if (steps < SLICE_ROWS) continue;
-    steps = 0;
-    yield;
+export function* sortByKey(rows: Rows, order: Int32Array): IncrementalRead<IsRepeated> {
+  const { length } = order;
+  let source: Runs = { order, codes: new Int32Array(length) };
+  let target: Runs = { order: new Int32Array(length), codes: new Int32Array(length) };
+  for (let width = 1; width < length; width *= 2) {
+    yield* mergePairs(rows, [source, target], width);
+    [source, target] = [target, source];
   }
+  order.set(source.order);
+  const { codes } = source;
+  return (place) => codes[place] === SAME_KEY;
 }
 
-/** Orders a part by the first byte in which its keys differ. Returns the unsorted buckets. */
-function* distribute(rows: Rows, { order, depth }: Part): IncrementalRead<Part[]> {
-  const [first = 0] = order;
-  let at = Number.POSITIVE_INFINITY;
-  yield* inSlices(order, (row) => {
-    if (at > depth) at = Math.min(at, rows.commonLength(first, row, depth));
+/** Merges runs of `width` rows. The codes at `left` and `right` refer to the last merged key. */
+function* mergePairs(
+  rows: Rows,
+  [{ order, codes }, target]: readonly [Runs, Runs],
+  width: number,
+): IncrementalRead<void> {
+  let [left, middle, right, end] = [0, 0, 0, 0];
+  const isLeftFirst = (): boolean => {
+    const code = codes[left] ?? 0;
+    if (code !== codes[right] || code === SAME_KEY) return code >= (codes[right] ?? 0);
+    const known = 2 * (code >> (2 * BYTE_BITS));
+    const at = rows.commonLength(order[left] ?? 0, order[right] ?? 0, known);
+    const leftCode = codeAt(rows, order[left] ?? 0, at);
+    const rightCode = codeAt(rows, order[right] ?? 0, at);
+    if (leftCode < rightCode) codes[left] = leftCode;
+    else codes[right] = leftCode === rightCode ? SAME_KEY : rightCode;
+    return leftCode >= rightCode;
+  };
+  yield* inSlices(order, (_, place) => {
+    if (place === end) {
+      left = place;
+      right = middle = Math.min(left + width, order.length);
+      end = Math.min(middle + width, order.length);
+    }
+    const next = right === end || (left < middle && isLeftFirst()) ? left++ : right++;
+    target.order[place] = order[next] ?? 0;
+    target.codes[place] = codes[next] ?? 0;
   });
-  const bucketOf = new Uint16Array(order.length);
-  const sizes = new Int32Array(BUCKETS);
-  yield* inSlices(order, (row, index) => {
-    const bucket = (bucketOf[index] = rows.keyByte(row, at) + 1);
-    sizes[bucket] = (sizes[bucket] ?? 0) + 1;
-  });
-  const parts: Part[] = [];
-  let end = 0;
-  const next = sizes.map((size, bucket) => {
-    if (bucket > 0 && size > 1)
-      parts.push({ order: order.subarray(end, end + size), depth: at + 1 });
-    end += size;
-    return end - size;
-  });
-  yield* inSlices(order.slice(), (row, index) => {
-    const bucket = bucketOf[index] ?? 0;
-    const place = next[bucket] ?? 0;
-    order[place] = row;
-    next[bucket] = place + 1;
-  });
-  return parts;
+}
+
+/** The code of a key that first differs from an earlier key at `at`. Higher codes sort first. */
+function codeAt(rows: Rows, row: Row, at: number): number {
+  const pair = at >> 1;
+  const first = 255 - rows.keyByte(row, 2 * pair);
+  const second = 255 - rows.keyByte(row, 2 * pair + 1);
+  return ((pair + 1) << (2 * BYTE_BITS)) | (first << BYTE_BITS) | second;
 }
 
 /** Visits each row of a list, and yields after each slice. */

@@ -82,7 +82,13 @@ export const rows: readonly Mutation[] = [
   {
     id: "D6-sort-is-unstable",
     breaks: "A load links the versions of a key in the wrong order.",
-    edits: [{ file: "src/core/kv/mvcc/row-sort.ts", from: "|| a - b);", to: "|| b - a);" }],
+    edits: [
+      {
+        file: "src/core/kv/mvcc/row-sort.ts",
+        from: "return leftCode >= rightCode;",
+        to: "return leftCode > rightCode;",
+      },
+    ],
     tests: ["test/core/kv/mvcc/row-sort.test.ts"],
   },
 ];
