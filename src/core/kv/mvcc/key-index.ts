@@ -91,7 +91,8 @@ export class KeyIndex {
 
   /** The key's version at `revision`, or null if it did not exist then. */
   at(key: Key, revision: number): LiveVersion | null {
-    let found = this.liveOf(key) ?? this.deleted.get(key);
+    // A cached copy has lost its `prev` if the keyspace was replaced during an incremental read.
+    let found = this.live.get(key) ?? this.deleted.get(key);
     for (const range of this.ranges) {
       if (range.modRevision <= revision) break;
       found = range.of(key) ?? found;
