@@ -3,9 +3,10 @@
  * node then frees the memory in small steps.
  */
 import { encodeCommand } from "../core/kv/commands/command.ts";
-import type { Retention } from "../core/kv/mvcc/retention.ts";
+import { type Ages, type Retention, Timeline } from "../core/kv/mvcc/retention.ts";
 import type { KvStore } from "../core/kv/store.ts";
 import type { RaftNode } from "../core/driver/node.ts";
+import type { Millis } from "../lib/clock.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import type { Call } from "../net/request/call.ts";
 import { waitForFirstSlice } from "../net/request/slices.ts";
@@ -13,7 +14,7 @@ import type { LeaderWatch } from "./cluster/leader-watch.ts";
 import { type CompactionPolicy, compactionSchedule } from "./auto-compaction.ts";
 
 export interface CompactionDeps {
-  readonly node: Pick<RaftNode<unknown>, "submit">;
+  readonly node: Pick<RaftNode<unknown>, "submit" | "clusterTime">;
   readonly store: KvStore;
   readonly leaders: LeaderWatch;
   readonly scheduler: Scheduler;
@@ -33,16 +34,21 @@ export function startCompaction(deps: CompactionDeps): () => void {
   const { node, leaders, store, retention, autoCompaction } = deps;
   const clock = deps.scheduler.clockFor("compaction");
   const schedule = autoCompaction ? compactionSchedule(autoCompaction, store, clock) : null;
+  const timeline = new Timeline();
   const propose = (revision: number | null) => {
     // If this entry is lost, a later check proposes another. Compacting twice is harmless.
     if (revision !== null) node.submit([encodeCommand({ type: "compact", revision })], () => {});
   };
   const check = () => {
     stopChecking = clock.after(INTERVAL_MS, check);
-    const isLeader = leaders.leader === leaders.self;
-    // The time of the last command is never ahead of cluster time, so nothing is compacted early.
-    if (isLeader && retention !== null) propose(store.compactionDue(store.clusterTime, retention));
-    if (schedule !== null) propose(schedule(isLeader));
+    const now = clock.now();
+    // Followers take samples too, so that a new leader knows the ages.
+    timeline.compact(store.compactRevision);
+    timeline.note(now, store.revision);
+    if (leaders.leader !== leaders.self) return;
+    const ages = agesAt(now, timeline, deps);
+    if (retention !== null) propose(store.compactionDue(ages, retention));
+    if (schedule !== null) propose(schedule(ages));
   };
   const purge = () => {
     const hasMore = store.purge(PURGE_MAX) === PURGE_MAX;
@@ -54,6 +60,20 @@ export function startCompaction(deps: CompactionDeps): () => void {
     stopChecking();
     stopPurging();
   };
+}
+
+/**
+ * Neither clock runs ahead of real time, so the higher age applies. Cluster time loses the idle
+ * time before each election, and this node's samples begin at its start.
+ */
+function agesAt(now: Millis, timeline: Timeline, { node, store }: CompactionDeps): Ages {
+  const clusterTime = node.clusterTime();
+  const olderThan = (ageMs: number): number =>
+    Math.max(
+      store.times.revisionBefore(clusterTime - ageMs, store.revision) ?? 0,
+      timeline.revisionBefore(now - ageMs) ?? 0,
+    );
+  return { clusterTime, olderThan };
 }
 
 /** Resolves when this node has freed all compacted history. Rejects with a ServiceError. */

@@ -15,7 +15,7 @@ function nodeWith(autoCompaction: CompactionPolicy) {
   const leaders = { self: "n1", leader: "n1" };
   const clock = new ManualClock();
   const scheduler = new Scheduler(clock);
-  const node = { submit: ([bytes]: Uint8Array[]) => store.apply(bytes, 0) };
+  const node = { submit: ([bytes]: Uint8Array[]) => store.apply(bytes, 0), clusterTime: () => 0 };
   startCompaction({ node, store, leaders, scheduler, retention: null, autoCompaction } as never);
   // `clock.pass` stops just before its end time, so start 1 ms late to include each second's timer.
   clock.pass(1);

@@ -49,6 +49,7 @@ test("an exception in one compaction check does not stop later checks", () => {
   };
   const store = { compactionDue, purge: () => 0 };
   const stop = startCompaction({
+    node: { clusterTime: () => 0 },
     leaders: { leader: "n1", self: "n1" },
     store,
     scheduler,

@@ -39,7 +39,7 @@ import { type KeyRange, type PageQuery, type Query, spanOf } from "./mvcc/query.
 import { readUsage, type UsageQuery, type UsageReport } from "./mvcc/usage.ts";
 import { measureQuotas, type QuotaUse } from "./prefix-growth.ts";
 import { NO_PREFIX_QUOTAS, type PrefixQuota } from "./prefix-quotas.ts";
-import { compactionDue, type Retention, Timeline } from "./mvcc/retention.ts";
+import { type Ages, compactionDue, type Retention } from "./mvcc/retention.ts";
 import { RevisionTimes } from "./mvcc/revision-times.ts";
 import { FIXED_RULES } from "./rules.ts";
 import { TxnReader } from "./commands/txn-reader.ts";
@@ -65,7 +65,6 @@ export class KvStore {
   private hash = new StateHash({ commands: 0, hash: new Digest() });
   private state: ReplicatedState;
   private time = 0;
-  private readonly timeline = new Timeline();
   private readonly listeners = new Map<(change: StoreChange) => void, IsSending | undefined>();
 
   /** Tests can override the threshold for bulk deletions: see Keyspace. */
@@ -223,7 +222,7 @@ export class KvStore {
   }
 
   /** The wall-clock times of revisions. */
-  get times(): Pick<RevisionTimes, "timeOf" | "oldest" | "before" | "clocks"> {
+  get times(): Pick<RevisionTimes, "timeOf" | "oldest" | "before" | "revisionBefore" | "clocks"> {
     return this.state.times;
   }
 
@@ -343,12 +342,9 @@ export class KvStore {
     return measureQuotas(this.keyspace.index, quotas);
   }
 
-  /**
-   * The revision to compact at under this retention policy, or null if no compaction is due. Ages
-   * are approximate, and never exceed the time since the last restart.
-   */
-  compactionDue(now: number, retention: Retention): number | null {
-    return compactionDue(this.state, this.timeline, { now, retention });
+  /** The revision to compact at under this retention policy, or null if no compaction is due. */
+  compactionDue(ages: Ages, retention: Retention): number | null {
+    return compactionDue(this.state, ages, retention);
   }
 
   /**
@@ -370,12 +366,8 @@ export class KvStore {
     const command = decodeCommitted(bytes);
     const result = applyCommand(this.state, command, time);
     this.operations.add(command, result);
-    this.timeline.note(time, this.revision);
     if (this.revision !== revision) this.state.times.note(revision + 1, time);
-    if (this.compactRevision !== compactRevision) {
-      this.timeline.compact(this.compactRevision);
-      this.state.times.compact(this.compactRevision);
-    }
+    if (this.compactRevision !== compactRevision) this.state.times.compact(this.compactRevision);
     this.purgeNow(PURGE_PER_COMMAND);
     const { liveKeys, liveBytes } = this;
     const { prefixQuotas } = this.state;
@@ -469,8 +461,6 @@ export class KvStore {
       this.state = state;
       this.time = time;
       this.hash = new StateHash({ commands, hash });
-      this.timeline.clear();
-      this.timeline.note(time, state.keyspace.revision);
       this.notify("restored");
     }, bulkDeleteThreshold);
   }

@@ -1,7 +1,7 @@
 /** From command format 5 on, deleted data stays in the history until new writes need its space. */
 import { expect, test } from "vitest";
 import { KvStore } from "../../../src/core/kv/store.ts";
-import { apply, chunksOf, del, key, put, restore, restored, sums } from "./fixtures.ts";
+import { agesAt, apply, chunksOf, del, key, put, restore, restored, sums } from "./fixtures.ts";
 
 const MIB = 1024 * 1024;
 const QUOTA = 4 * MIB;
@@ -35,7 +35,7 @@ test.each([0, 10_000])("a delete of a full store keeps its history: %i-byte valu
     for (let at = 0; at < 100; at++) apply(each, put("other", "v".repeat(100)));
     expect(each.problemAt(good)).toBeNull();
     const disk = { ageMs: 300_000, bytesMax: QUOTA / 2 };
-    expect(each.compactionDue(each.clusterTime, disk) ?? 0).toBeLessThanOrEqual(good);
+    expect(each.compactionDue(agesAt(each, each.clusterTime), disk) ?? 0).toBeLessThanOrEqual(good);
     fill(each, "new", 10_000);
     expect(each.problemAt(good)).toBe("REVISION_COMPACTED");
     expect(each.historyBytes).toBeLessThan(QUOTA / 4);

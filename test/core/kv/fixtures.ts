@@ -29,6 +29,13 @@ export function del(name: string, ...conditions: Condition[]): Command {
   return { type: "delete", key: key(name), conditions, returnPrevious: true };
 }
 
+/** The ages of a store's revisions at a cluster time, according to their recorded times. */
+export function agesAt(store: KvStore, clusterTime: number) {
+  const olderThan = (ageMs: number) =>
+    store.times.revisionBefore(clusterTime - ageMs, store.revision) ?? 0;
+  return { clusterTime, olderThan };
+}
+
 export function compact(revision: number): Command {
   return { type: "compact", revision };
 }

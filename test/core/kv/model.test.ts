@@ -7,6 +7,7 @@ import { Prng } from "../../support/prng.ts";
 import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
 import { type KvResult, KvStore } from "../../../src/core/kv/store.ts";
 import {
+  agesAt,
   allAt,
   chunksOf,
   del,
@@ -99,7 +100,7 @@ function expectEqual(store: KvStore, model: Model): void {
   expect(store.liveBytes).toBe(model.liveBytes());
   expect(store.historyBytes).toBe(model.historyBytes(compactRevision));
   const due = revisionLeaving(model, 50);
-  expect(store.compactionDue(0, { ageMs: 0, bytesMax: 50 })).toBe(
+  expect(store.compactionDue(agesAt(store, 0), { ageMs: 0, bytesMax: 50 })).toBe(
     due === compactRevision ? null : due,
   );
 }

@@ -6,7 +6,7 @@ import {
   quotaBytes,
   serviceSettings,
 } from "../../../src/server/config/sizing.ts";
-import { apply, put } from "../../core/kv/fixtures.ts";
+import { agesAt, apply, put } from "../../core/kv/fixtures.ts";
 
 test("a quota too large for the memory causes a warning that suggests a smaller one", () => {
   const usual = quotaBytes({ quotaBytes: null, diskQuotaBytes: null });
@@ -30,7 +30,8 @@ test("recent history is kept while under the quota, unless a disk is nearly full
   expect(retention.bytesMax).toBeGreaterThanOrEqual(100e9 / 8);
   const store = new KvStore();
   apply(store, put("a", "1"), put("a", "2"), put("a", "3"));
-  const due = () => store.compactionDue(store.clusterTime, { ...retention, scarceBytesMax: 1 });
+  const due = () =>
+    store.compactionDue(agesAt(store, store.clusterTime), { ...retention, scarceBytesMax: 1 });
   expect(due()).toBe(4);
   apply(store, { type: "quota", bytes: 1e9, isDiskLow: false });
   expect(due()).toBe(null);

@@ -22,11 +22,18 @@ export interface Retention {
  */
 const SMALL_HISTORY = { ageMs: 86_400_000, quotaShare: 1 / 16, bytesMax: 256 * 1024 * 1024 };
 
-/** The revision to compact at, or null if no compaction is due. `now` is cluster time. */
+/** How old the revisions are at present. */
+export interface Ages {
+  readonly clusterTime: number;
+  /** The last revision that is known to be older than this, or 0. */
+  readonly olderThan: (ageMs: number) => number;
+}
+
+/** The revision to compact at, or null if no compaction is due. */
 export function compactionDue(
   state: ReplicatedState,
-  timeline: Timeline,
-  { now, retention }: { readonly now: number; readonly retention: Retention },
+  ages: Ages,
+  retention: Retention,
 ): number | null {
   const { keyspace, quota } = state;
   const { ageMs, bytesMax, scarceBytesMax = bytesMax } = retention;
@@ -34,8 +41,8 @@ export function compactionDue(
   const bySize = isScarce
     ? revisionBySize(keyspace, scarceBytesMax)
     : revisionByDisk(keyspace, bytesMax);
-  const byAge = timeline.revisionBefore(now - ageMs) ?? 0;
-  const kept = retention.keepsSmallHistory ? smallHistoryStart(state, timeline, now) : byAge;
+  const byAge = ages.olderThan(ageMs);
+  const kept = retention.keepsSmallHistory ? smallHistoryStart(state, ages) : byAge;
   const revision = Math.max(Math.min(byAge, kept), bySize);
   return revision > Math.max(keyspace.compactRevision, 1) ? revision : null;
 }
@@ -44,18 +51,12 @@ export function compactionDue(
  * Returns the oldest revision within the limits of `SMALL_HISTORY`. If revision times are recorded,
  * they determine the age. Otherwise the age counts only from this node's last start.
  */
-function smallHistoryStart(
-  state: ReplicatedState,
-  timeline: Timeline,
-  clusterTime: number,
-): number {
+function smallHistoryStart(state: ReplicatedState, { clusterTime, olderThan }: Ages): number {
   const { keyspace, times, quota } = state;
   const { ageMs, quotaShare, bytesMax } = SMALL_HISTORY;
   const now = times.clocks.timeAt(times.clocks.after(clusterTime));
   const byAge =
-    now === null
-      ? timeline.revisionBefore(clusterTime - ageMs)
-      : times.before(now - ageMs + 1, keyspace.revision)?.first;
+    now === null ? olderThan(ageMs) : times.before(now - ageMs + 1, keyspace.revision)?.first;
   const bySize = revisionBySize(keyspace, Math.min(bytesMax, quota.bytes * quotaShare));
   return Math.max(byAge ?? 0, bySize);
 }
@@ -107,6 +108,7 @@ export class Timeline {
 
   /** Drops the samples up to `revision`, at which the store was compacted. */
   compact(revision: number): void {
+    if (revision < (this.samples[0]?.revision ?? 0)) return;
     this.samples = this.samples.filter((sample) => sample.revision > revision);
     const spanMs = (this.samples.at(-1)?.time ?? 0) - (this.samples[0]?.time ?? 0);
     this.spacing = Math.max(SAMPLE_MS, Math.min(this.spacing, (2 * spanMs) / SAMPLES_MAX));
@@ -115,10 +117,5 @@ export class Timeline {
   /** Returns the revision of the last sample before `time`, or null if there is no such sample. */
   revisionBefore(time: number): number | null {
     return this.samples.findLast((sample) => sample.time < time)?.revision ?? null;
-  }
-
-  clear(): void {
-    this.samples = [];
-    this.spacing = SAMPLE_MS;
   }
 }

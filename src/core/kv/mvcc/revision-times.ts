@@ -66,7 +66,7 @@ export class RevisionTimes {
   }
 
   /** The last revision before a cluster time. Null if that is before the history. */
-  private revisionBefore(clusterTime: number, currentRevision: number): number | null {
+  revisionBefore(clusterTime: number, currentRevision: number): number | null {
     const next = this.firstFrom(this.clusterTimes, clusterTime);
     return next === this.first ? null : (this.revisions.get(next) ?? currentRevision + 1) - 1;
   }

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { type Command, encodeCommand } from "../../../../src/core/kv/commands/command.ts";
 import { KvStore } from "../../../../src/core/kv/store.ts";
-import { chunksOf, compact, drain, put, restored } from "../fixtures.ts";
+import { agesAt, chunksOf, compact, drain, put, restored } from "../fixtures.ts";
 
 const NOON = Date.UTC(2026, 4, 4, 12);
 const FORMAT_4: Command = { type: "format", format: 4 };
@@ -137,19 +137,22 @@ function writtenHourly(hours: number): KvStore {
 }
 
 test("a small history is kept for a day, unless a retention period is configured", () => {
-  expect(writtenHourly(24).compactionDue(24 * HOUR, RETENTION)).toBe(null);
+  const young = writtenHourly(24);
+  expect(young.compactionDue(agesAt(young, 24 * HOUR), RETENTION)).toBe(null);
   const store = writtenHourly(30);
-  expect(store.compactionDue(30 * HOUR, RETENTION)).toBe(store.revision - 24);
+  expect(store.compactionDue(agesAt(store, 30 * HOUR), RETENTION)).toBe(store.revision - 24);
   const explicit = { ...RETENTION, keepsSmallHistory: false };
-  expect(store.compactionDue(30 * HOUR, explicit)).toBe(store.revision - 1);
+  expect(store.compactionDue(agesAt(store, 30 * HOUR), explicit)).toBe(store.revision - 1);
 });
 
 test("old history is compacted down to 1/16 of the quota, but recent history is kept", () => {
   const store = writtenHourly(20);
   const bytes = 16 * Math.floor(store.historyBytes / 2);
   run(store, [20 * HOUR, { type: "quota", bytes, isDiskLow: false }]);
-  expect(store.compactionDue(20 * HOUR, { ...RETENTION, ageMs: 30 * HOUR })).toBe(null);
-  run(store, [20 * HOUR, compact(store.compactionDue(20 * HOUR, RETENTION))]);
+  expect(store.compactionDue(agesAt(store, 20 * HOUR), { ...RETENTION, ageMs: 30 * HOUR })).toBe(
+    null,
+  );
+  run(store, [20 * HOUR, compact(store.compactionDue(agesAt(store, 20 * HOUR), RETENTION))]);
   expect(store.historyBytes).toBeLessThanOrEqual(bytes / 16);
   expect(store.historyBytes).toBeGreaterThan(bytes / 24);
 });
