@@ -70,9 +70,8 @@ export function peerHandlers(parts: NodeComponents, target: PeerTarget): PeerHan
     async digest({ from }, request) {
       // A digest request can quarantine this node, so only the leader may send one.
       const isFromLeader = target.isRunning() && node.status().leader === from;
-      return isFromLeader
-        ? service.consistencyCheck.respond(request)
-        : { chain: null, page: null, capacity: null };
+      const { consistencyCheck } = service;
+      return isFromLeader ? consistencyCheck.respond(request) : consistencyCheck.decline();
     },
 
     async join(sender, profile) {

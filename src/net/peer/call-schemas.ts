@@ -122,7 +122,7 @@ export const digestRequest = tuple(
   }),
 );
 
-/** `capacity` is how much the node can store, as kv/quota.ts counts it; null if unknown. */
+/** `capacity` is how much the node can store, as kv/quota.ts counts it; null in quarantine. */
 export const digestReply = tuple(
   fields({ ...digests, capacity: nullable(tuple(fields({ bytes: uint, isDiskLow: bool }))) }),
 );

@@ -8,6 +8,9 @@ import { mapped } from "../../lib/codec.ts";
 import { isNodeId } from "../../core/raft/types.ts";
 import { sharedBytes, tuple } from "./wire.ts";
 
+/** The `trouble` of a quarantined node. Every version reports this text, so it never changes. */
+export const QUARANTINED = "its state differs from the majority's";
+
 const number = z.number().nonnegative();
 
 /** A notable event on a node. */

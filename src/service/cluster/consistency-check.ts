@@ -43,8 +43,6 @@ interface LastExchange {
 const PAGE_KEYS_MAX = 1_024;
 const PAGE_BYTES_MAX = 256 * 1024;
 
-const NO_DIGESTS: DigestResponse = { chain: null, page: null, next: null, capacity: null };
-
 export class ConsistencyCheck {
   readonly #deps: ConsistencyCheckDeps;
   #last: LastExchange | null = null;
@@ -92,9 +90,9 @@ export class ConsistencyCheck {
 
   /** Responds to the leader's request. A leader of an older term gets no digests. */
   async respond(request: DigestRequest): Promise<DigestResponse> {
-    if (request.term < this.#deps.term()) return NO_DIGESTS;
+    if (request.term < this.#deps.term()) return this.decline();
     if (request.majority !== null) this.#compare(request, request.majority);
-    if (this.#isCorrupt) return NO_DIGESTS;
+    if (this.#isCorrupt) return this.decline();
     const chain = this.#deps.store.digestAt(request.commandCount);
     const page = await this.#page(request);
     const respond = {
@@ -105,6 +103,12 @@ export class ConsistencyCheck {
     };
     this.#last = { request, respond };
     return respond;
+  }
+
+  /** A response without digests. Leaders up to version 0.6 read a null capacity as quarantine. */
+  decline(): DigestResponse {
+    const capacity = this.#isCorrupt ? null : this.capacity;
+    return { chain: null, page: null, next: null, capacity };
   }
 
   /** The majority's digests are comparable only if this node responded in the same round. */

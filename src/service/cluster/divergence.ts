@@ -19,6 +19,7 @@ import type {
   MajorityDigests,
 } from "../../net/peer/call-schemas.ts";
 import { PeerCallError } from "../../net/peer/peer-link.ts";
+import { QUARANTINED } from "../../net/peer/report-codec.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import { type ConsistencyCheck, digestsDiffer } from "./consistency-check.ts";
@@ -29,7 +30,7 @@ import type { MemberCapacity } from "./quota-manager.ts";
 export interface DivergenceDeps {
   readonly node: Pick<RaftNode<unknown>, "status">;
   readonly store: Pick<KvStore, "commands" | "revision">;
-  readonly calls: Pick<PeerCalls, "digest">;
+  readonly calls: Pick<PeerCalls, "digest" | "report">;
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
   readonly consistencyCheck: ConsistencyCheck;
@@ -43,7 +44,7 @@ export interface DivergenceDeps {
 /** One member's digest response. */
 export interface MemberDigests extends DigestReply {
   readonly id: NodeId;
-  readonly isUnreachable?: boolean;
+  readonly isQuarantined?: boolean;
 }
 
 /** The interval between rounds. A difference in the commands is detected within a few rounds. */
@@ -55,8 +56,6 @@ const IDLE_ROUND_MS = 1_000;
  * members by a few milliseconds.
  */
 const ROUNDS_PER_PAGE = 4;
-/** A member that reports no capacity in this many rounds is quarantined. */
-const CORRUPT_ROUNDS = 2;
 /** No node has this revision, so requesting it skips the page digest. */
 const NO_REVISION = Number.MAX_SAFE_INTEGER;
 
@@ -83,8 +82,8 @@ interface Comparison {
 export class DivergenceCheck {
   readonly #deps: DivergenceDeps;
   #comparison: Comparison | null = null;
-  /** For each member, the number of rounds in a row in which it seemed corrupt. */
-  readonly #suspicions = new Map<NodeId, number>();
+  /** The members that have diverged, and have sent no plausible digest since. */
+  readonly #diverged = new Set<NodeId>();
   #isStopped = false;
   #stopTimer = () => {};
 
@@ -177,19 +176,12 @@ export class DivergenceCheck {
     if (isStalemate) this.#deps.onStalemate(responses);
   }
 
-  /**
-   * A quarantined member reports no capacity. One in a later term does the same, but only for one
-   * round, because this node then steps down.
-   */
-  #noteDivergence(response: MemberDigests, majority: Digests): void {
-    const { id, chain, page, capacity, isUnreachable } = response;
+  #noteDivergence({ id, chain, page, isQuarantined }: MemberDigests, majority: Digests): void {
     const differs = digestsDiffer(chain, majority.chain) || digestsDiffer(page, majority.page);
-    const before = this.#suspicions.get(id) ?? 0;
-    if (isUnreachable === true) return;
-    const rounds = differs ? before + CORRUPT_ROUNDS : capacity === null ? before + 1 : 0;
-    this.#suspicions.set(id, rounds);
-    if (before < CORRUPT_ROUNDS && rounds >= CORRUPT_ROUNDS)
-      this.#deps.consistencyCheck.noteDivergence();
+    if (differs || isQuarantined === true) {
+      if (!this.#diverged.has(id)) this.#deps.consistencyCheck.noteDivergence();
+      this.#diverged.add(id);
+    } else if (chain !== null) this.#diverged.delete(id);
   }
 }
 
@@ -205,9 +197,12 @@ async function requestDigests(
   request: DigestRequest,
 ): Promise<MemberDigests> {
   const reply = await calls.digest(id, request, timeouts.peerMs).catch(asCallError);
-  return reply instanceof PeerCallError
-    ? { id, chain: null, page: null, capacity: null, isUnreachable: true }
-    : { id, ...reply };
+  if (reply instanceof PeerCallError) return { id, chain: null, page: null, capacity: null };
+  if (reply.capacity !== null) return { id, ...reply };
+  // Up to version 0.6, a member also omits its capacity while it knows no leader.
+  const report = await calls.report(id, null, timeouts.peerMs).catch(asCallError);
+  const isQuarantined = !(report instanceof PeerCallError) && report.trouble === QUARANTINED;
+  return { id, ...reply, isQuarantined };
 }
 
 /** The digest that a majority of voters reported, or null if there is none. */

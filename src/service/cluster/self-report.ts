@@ -2,7 +2,7 @@
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import type { RaftStatus } from "../../core/raft/status.ts";
-import type { NodeEvent, NodeReport } from "../../net/peer/report-codec.ts";
+import { type NodeEvent, type NodeReport, QUARANTINED } from "../../net/peer/report-codec.ts";
 import type { ConsistencyCheck } from "./consistency-check.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 import type { ClientRequestStats } from "./client-request-stats.ts";
@@ -105,7 +105,7 @@ export class SelfReport {
   #problem({ isRecovering, diskHangs, writingMs }: RaftStatus): string | null {
     const { service } = this.#deps;
     const { consistencyCheck } = service;
-    if (consistencyCheck.isCorrupt) return "its state differs from the majority's";
+    if (consistencyCheck.isCorrupt) return QUARANTINED;
     if (isRecovering) return "it is recovering lost data from the other members";
     if (diskHangs || writingMs >= service.timeouts.silenceMs) return "its disk is not responding";
     const { bytes, isDiskLow } = consistencyCheck.capacity;

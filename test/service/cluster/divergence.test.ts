@@ -15,7 +15,8 @@ import { apply, chunksOf, compact, put, restore } from "../../core/kv/fixtures.t
 import { corruptStore } from "../../core/kv/corrupt-store.ts";
 import { Scheduler } from "../../../src/lib/scheduler.ts";
 import { timeoutsFor } from "../../../src/lib/timeouts.ts";
-import type { DigestRequest } from "../../../src/net/peer/call-schemas.ts";
+import type { DigestReply, DigestRequest } from "../../../src/net/peer/call-schemas.ts";
+import { peerHandlers } from "../../../src/server/peer-handlers.ts";
 import { PEER_CALLS } from "../../../src/net/peer/peer-calls.ts";
 
 const term = 7 as Term;
@@ -81,6 +82,11 @@ class Members {
   readonly stalemates: (readonly MemberDigests[])[] = [];
   readonly questions: DigestRequest[] = [];
   readonly silent = new Set<NodeId>();
+  /** These members know no leader, as after a restart. */
+  readonly leaderless = new Set<NodeId>();
+  /** These members respond as version 0.6 does. */
+  readonly old = new Set<NodeId>();
+  readonly replies = new Map<NodeId, DigestReply>();
   readonly leaders: LeaderWatch;
   readonly #clock = new TestClock();
 
@@ -105,7 +111,10 @@ class Members {
     new DivergenceCheck({
       node: { status: () => ({ configuration }) as unknown as RaftStatus },
       store: leader.store,
-      calls: { digest: (peer, question) => this.#ask(peer, question) },
+      calls: {
+        digest: (peer, question) => this.#ask(peer, question),
+        report: async (peer) => this.#report(peer),
+      },
       leaders: this.leaders,
       clock,
       consistencyCheck: leader.consistencyCheck,
@@ -143,8 +152,24 @@ class Members {
     const question = request.decode(request.encode(asked));
     this.questions.push(question);
     if (this.silent.has(peer)) throw new PeerCallError(peer, "it is silent", { sent: false });
-    const answer = await this.node(peer).consistencyCheck.respond(question);
+    const { consistencyCheck } = this.node(peer);
+    const leader = this.leaderless.has(peer) || consistencyCheck.isCorrupt ? null : n1;
+    if (leader === null && this.old.has(peer)) return { chain: null, page: null, capacity: null };
+    const opened = { node: { status: () => ({ leader }) } };
+    const parts = { opened, service: { consistencyCheck }, self: {}, disk: { list: () => [] } };
+    const handlers = peerHandlers(parts, { isRunning: () => true });
+    const answer = await handlers.digest({ from: n1 }, question);
+    this.replies.set(peer, answer);
     return reply.decode(reply.encode(answer));
+  }
+
+  /** The texts are those that earlier releases send. */
+  #report(peer: NodeId) {
+    const { isCorrupt } = this.node(peer).consistencyCheck;
+    const trouble = isCorrupt
+      ? "its state differs from the majority's"
+      : "its disk is not responding";
+    return { trouble, counts: false };
   }
 }
 
@@ -316,4 +341,46 @@ test("only the leader requests digests, and a new term restarts the comparison",
   members.leaders.update({ term: 9 as Term, role: "leader", leader: n1 });
   await members.rounds(2);
   expect(members.questions.at(-1)).toMatchObject({ term: 9, round: 1, majority: null });
+});
+
+test.each(["this", "an earlier"])(
+  "a member of %s release counts as diverged once for each quarantine, and never for a restart",
+  async (release) => {
+    const members = new Members(THREE);
+    if (release !== "this") members.old.add(n2).add(n3);
+    const { consistencyCheck } = members.node(n1);
+    const restart = async (id: NodeId) => {
+      for (const state of [members.silent, members.leaderless]) {
+        state.add(id);
+        await members.rounds(6);
+        state.delete(id);
+      }
+      await members.rounds(2);
+    };
+    members.write("key", "a");
+    await restart(n2);
+    expect(consistencyCheck.divergences).toBe(0);
+    // The leader sees no wrong digest, as after a quarantine in an earlier term.
+    members.node(n2).consistencyCheck.markCorrupt();
+    await restart(n2);
+    await restart(n2);
+    expect(consistencyCheck.divergences).toBe(1);
+  },
+);
+
+test("a wrong digest and the quarantine that follows count as one divergence", async () => {
+  const members = new Members(THREE);
+  members.write("key", "a");
+  corruptStore(members.node(n2).store, "key", { stored: "b" });
+  await members.rounds(ROUNDS_MAX);
+  expect(members.node(n1).consistencyCheck.divergences).toBe(1);
+});
+
+test("only a quarantined member omits its capacity, which earlier leaders rely on", async () => {
+  const members = new Members(THREE);
+  members.leaderless.add(n2);
+  members.node(n3).consistencyCheck.markCorrupt();
+  await members.rounds(2);
+  expect(members.replies.get(n2)).toMatchObject({ chain: null, capacity: NO_QUOTA });
+  expect(members.replies.get(n3)).toMatchObject({ chain: null, capacity: null });
 });
