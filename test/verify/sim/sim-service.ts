@@ -17,6 +17,7 @@ import {
   acceptRead,
   type LeaderNode,
 } from "../../../src/service/cluster/leader-rpc.ts";
+import { type NodeReport, QUARANTINED } from "../../../src/net/peer/report-codec.ts";
 import { DivergenceCheck } from "../../../src/service/cluster/divergence.ts";
 import type { ConsistencyCheck } from "../../../src/service/cluster/consistency-check.ts";
 import { KvService, type KvServiceDeps, type ServedNode } from "../../../src/service/kv-service.ts";
@@ -191,7 +192,7 @@ export class SimServices {
   private callsOf(
     node: SimNode,
     generation: number,
-  ): KvServiceDeps["calls"] & Pick<PeerCalls, "digest"> {
+  ): KvServiceDeps["calls"] & Pick<PeerCalls, "digest" | "report"> {
     const call = <Reply>(
       peer: NodeId,
       timeoutMs: number,
@@ -209,6 +210,10 @@ export class SimServices {
       catchUp: () => Promise.reject(new Error("simulated clients never change permissions")),
       digest: (peer, request, timeoutMs) =>
         call(peer, timeoutMs, (_asked, consistencyCheck) => consistencyCheck.respond(request)),
+      report: (peer, _request, timeoutMs) =>
+        call(peer, timeoutMs, async (_asked, { isCorrupt }) => {
+          return { trouble: isCorrupt ? QUARANTINED : null } as NodeReport;
+        }),
     };
   }
 
