@@ -33,6 +33,7 @@ export function startBackgroundJobs(parts: NodeComponents, gate: Gate, context: 
     jobs.every("the read probe", READ_PROBE_INTERVAL_MS, () => parts.service.readProbe.run());
   });
   watchQuorum(parts, gate, context);
+  warnIfNoLeader(parts, gate, context);
   startMembershipJobs(parts, context);
   startMaintenanceJobs(parts, context);
 }
@@ -49,7 +50,6 @@ function startMembershipJobs(parts: NodeComponents, context: Context): void {
   publishProfile(parts, context);
   if (!config.keepsRecordedPeerUrl) publishPeerUrl(parts, context);
   watchMembers(parts, context);
-  warnIfNoLeader(parts, context);
 }
 
 function startMaintenanceJobs(parts: NodeComponents, context: Context): void {

@@ -44,8 +44,7 @@ export function openGate(gate: Gate, parts: NodeComponents, options: Options): v
       failedProbes = (await canReachQuorum(parts, config.electionMs)) ? 0 : failedProbes + 1;
       const isAlone = failedProbes >= FAILED_PROBES_MIN && !isReplaying(opened);
       // A quarantined or removed node never catches up. The gate lets only status requests pass.
-      const isRetired = gate.quarantined !== null || gate.removed !== null;
-      if (isCaughtUp || !(isAlone || isRetired) || mayLackPermissions(parts)) return;
+      if (isCaughtUp || !(isAlone || gate.isRetired) || mayLackPermissions(parts)) return;
       if (passwordToSet(parts, options) !== null) return;
     }
     // Probing continues after the gate opens, because a peer may reveal a rollback later. After a

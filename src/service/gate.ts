@@ -65,8 +65,12 @@ export class Gate {
 
   /** Whether `open` would return the service. */
   get isOpen(): boolean {
-    const isRefusing = this.#isStopping || this.quarantined !== null || this.removed !== null;
-    return this.isStarted && !isRefusing;
+    return this.isStarted && !this.#isStopping && !this.isRetired;
+  }
+
+  /** Whether this node has left Raft. It then has no leader, however healthy the cluster is. */
+  get isRetired(): boolean {
+    return this.quarantined !== null || this.removed !== null;
   }
 
   get isStopping(): boolean {

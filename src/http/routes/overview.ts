@@ -1,5 +1,6 @@
 /** `/v1/overview`: the state of all nodes, for the console and `quorate top`. */
 import { z } from "zod";
+import { ServiceError } from "../../net/request/errors.ts";
 import type { Gate } from "../../service/gate.ts";
 import type { Overview, MemberOverview } from "../../service/cluster/overview.ts";
 import { COMMON_ERRORS, AUTH_ERRORS, component, json } from "../openapi/common.ts";
@@ -85,11 +86,13 @@ export function overviewRoute(gate: Gate, about: NodeInfo): NodeRoute {
       "Responds within a second, even without a quorum. Clients may poll once a second: they " +
       "share one set of responses from the other nodes.",
     successes: { 200: json(overview) },
-    errors: [...COMMON_ERRORS, ...AUTH_ERRORS, "NOT_READY"],
+    errors: [...COMMON_ERRORS, ...AUTH_ERRORS, "NOT_READY", "MEMBER_REMOVED"],
     handle: async () => {
-      const found = about.overview();
+      const found = await about.overview();
+      // The members refuse a removed node, to which they would all seem to be down.
+      if (gate.removed !== null) throw new ServiceError("MEMBER_REMOVED", gate.removed);
       if (found === null) throw gate.notStarted();
-      return jsonResponse(serializeOverview(await found, about.cluster()));
+      return jsonResponse(serializeOverview(found, about.cluster()));
     },
   });
 }

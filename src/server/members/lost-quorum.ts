@@ -16,10 +16,11 @@ export function watchQuorum(parts: NodeComponents, gate: Gate, options: WatchMem
   const { id } = parts.self;
   const silenceMs = (): number => parts.opened.node.status().lastContactMs ?? Infinity;
   const isSilent = (): boolean => silenceMs() > SILENT_ELECTIONS * config.electionMs;
+  const needsLeader = (): boolean => isSilent() && !gate.isRetired;
   let lostAt: number | null = null;
   jobs.every("the quorum check", CHECK_INTERVAL_MS, async () => {
-    const missing = isSilent() ? await missingForQuorum(parts, config.electionMs) : [];
-    const isLost = missing.length > 0 && isSilent();
+    const missing = needsLeader() ? await missingForQuorum(parts, config.electionMs) : [];
+    const isLost = missing.length > 0 && needsLeader();
     const reason = `there is no quorum: ${id} cannot reach a majority of the voters`;
     gate.lostQuorum = isLost ? reason : null;
     // Members start one after another, so a node that has never had a leader has lost nothing.
@@ -40,11 +41,12 @@ export function watchQuorum(parts: NodeComponents, gate: Gate, options: WatchMem
 /** Warns if no leader contacts a node that has just started. */
 export function warnIfNoLeader(
   { self, leaders, service }: NodeComponents,
+  gate: Gate,
   { log, jobs, config }: WatchMembersOptions,
 ): void {
   const from = nodeClock.now();
   const job = jobs.every("the wait for a leader", CHECK_INTERVAL_MS, () => {
-    if (leaders.leader !== null) return job.cancel();
+    if (leaders.leader !== null || gate.isRetired) return job.cancel();
     if (nodeClock.now() - from < service.timeouts.silenceMs) return;
     log.warn(
       `no leader has reached this node: can the others reach ${self.peerUrl}? It listens on ` +

@@ -82,6 +82,7 @@ export function retireOnRemoval(
       "this node was removed from the cluster: stop it, and move its data directory aside before " +
       "it joins again";
     gate.removed = line;
+    gate.lostQuorum = null;
     log.error(`${line} (${why})`);
     parts.service.watches.close();
     parts.opened.node.retire();
