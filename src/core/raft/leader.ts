@@ -70,7 +70,8 @@ export function propose(core: Core, data: readonly Uint8Array[]): Position | Pro
  */
 function isLogFull(core: Core, leader: Leader, bytes: number): boolean {
   const { log, options } = core;
-  if (log.bytes + bytes <= options.logBytesMax) return false;
+  // No snapshot has to start before the log is half full, so a large entry could wait forever.
+  if (!core.isLogHalfFull || log.bytes + bytes <= options.logBytesMax) return false;
   return leader.proposedBytes + bytes > Math.min(SPARE_BYTES_MAX, options.logBytesMax / 4);
 }
 
