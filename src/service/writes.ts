@@ -43,6 +43,7 @@ import { validateReplayedResult } from "./idempotent-replay.ts";
 /** Limits on in-flight writes. A longer queue would only use memory. */
 export interface WriteLimits {
   readonly writesMax: number;
+  /** One write can exceed this, so that a small node accepts the largest command. */
   readonly bytesMax: number;
 }
 
@@ -132,7 +133,7 @@ export class Writer {
     if (command.length > COMMAND_BYTES_MAX) return Promise.reject(tooLarge(command));
     const { load, clock, limits } = this.#deps;
     const { writesMax, bytesMax } = limits;
-    if (load.writesInFlight >= writesMax || this.#bytes + command.length > bytesMax) {
+    if (load.writesInFlight >= writesMax || this.#bytes >= bytesMax) {
       const text = "this node has too many writes in progress";
       return Promise.reject(new ServiceError("OVERLOADED", text));
     }

@@ -302,7 +302,9 @@ describe("under overload", () => {
     await start(CLUSTER, { limits: { writes: { writesMax: 4, bytesMax: 1_000 } } });
     const { service } = await lab.leader();
     const large = service.write(putOf("large", "v".repeat(1_000)), within());
-    expect(await outcomeOf(large)).toEqual({ code: "OVERLOADED", outcome: "not_applied" });
+    const next = service.write(putOf("k", "v"), within());
+    expect(await outcomeOf(next)).toEqual({ code: "OVERLOADED", outcome: "not_applied" });
+    await expect(large).resolves.toMatchObject({ ok: true });
     const writes = Array.from({ length: 5 }, () => service.write(putOf("k", "v"), within()));
     expect(await outcomeOf(must(writes[4], "the fifth write"))).toMatchObject({
       code: "OVERLOADED",
