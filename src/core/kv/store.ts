@@ -51,7 +51,7 @@ export type StoreChange = "applied" | "restored" | "users";
 
 /** The number of deleted keys to detach from their leases per slice of about a millisecond. */
 const DETACH_BATCH = 64;
-/** Each command purges this many changes, so that memory is freed even under constant load. */
+/** A command purges this many changes, and two per operation, to keep up with constant load. */
 const PURGE_PER_COMMAND = 32;
 
 /**
@@ -368,7 +368,7 @@ export class KvStore {
     this.operations.add(command, result);
     if (this.revision !== revision) this.state.times.note(revision + 1, time);
     if (this.compactRevision !== compactRevision) this.state.times.compact(this.compactRevision);
-    this.purgeNow(PURGE_PER_COMMAND);
+    this.purgeNow(PURGE_PER_COMMAND + (result.ok ? 2 * (result.txn?.results.length ?? 0) : 0));
     const { liveKeys, liveBytes } = this;
     const { prefixQuotas } = this.state;
     this.hash.add({ command: bytes, time, result, liveKeys, liveBytes, prefixQuotas });
