@@ -42,8 +42,10 @@ export function bodyReceiver(defaultLimit: number, onRead: () => void): ReceiveB
         scope.onInput(null);
         // After an error, the rest is dropped, so that the client can read the response.
         if (error !== null) request.resume();
-        if (error !== null || length <= INLINE_WORK_BYTES) return resolve(error ?? joined(chunks));
-        resolve(reserveAndYield(scope, wanted).then(() => joined(chunks), overloadedError));
+        // The listeners would keep the chunks for as long as the request exists.
+        const parts = chunks.splice(0);
+        if (error !== null || length <= INLINE_WORK_BYTES) return resolve(error ?? joined(parts));
+        resolve(reserveAndYield(scope, wanted).then(() => joined(parts), overloadedError));
       };
       const reserve = () => {
         wanted = workingMemoryBytes(declared > 0 ? declared : Math.min(2 * length, limit));
@@ -55,8 +57,8 @@ export function bodyReceiver(defaultLimit: number, onRead: () => void): ReceiveB
         if (!scope.buffer(Math.min(declared || limit, PAUSED_BYTES))) finish(overloadedError());
       };
       const onData = (chunk: Buffer) => {
-        if (isFinished) return;
         onRead();
+        if (isFinished) return;
         append(chunks, chunk);
         length += chunk.length;
         count += 1;

@@ -125,3 +125,12 @@ test("trailers, and a body that no route reads, are discarded", async () => {
   await eventually(() => expect(requests.map((each) => each.readableEnded)).toEqual([true, true]));
   expect(requests.flatMap((each) => each.rawTrailers)).toEqual([]);
 });
+
+test("an upload that has failed keeps none of its body while the rest arrives", async () => {
+  const chunk = Buffer.from(`100000\r\n${"x".repeat(MIB)}\r\n`);
+  const connection = await send(`${PUT}${CHUNKED}`);
+  const before = memoryInUse();
+  for (let sent = 0; sent < 9; sent++) connection.send(chunk);
+  await connection.until(/^HTTP\/1.1 413/);
+  expect(memoryInUse() - before).toBeLessThan(4 * MIB);
+});
