@@ -28,8 +28,8 @@ const REQUEST_BYTES = 8 * 1024;
  * The fraction of request slots and of the `kept` pool that watches must leave for short requests.
  */
 const SHORT_REQUEST_SHARE = 1 / 16;
-/** How often the memory that a request retains is measured. */
-const RETAIN_INTERVAL_MS = 1_000;
+/** How often the memory that a request retains is measured. It grows as fast as clients write. */
+const RETAIN_INTERVAL_MS = 100;
 
 /** What all requests of a node share. */
 export class RequestLayer {

@@ -199,3 +199,11 @@ test("a rejected promise fails its request with INTERNAL, and is counted", async
   expect(errors).toMatchObject([{ code: "INTERNAL", outcome: "unknown" }]);
   expect(layer.errorCount).toBe(1);
 });
+
+test("a request that retains too much is aborted within a tenth of a second", () => {
+  const { clock, open } = budget();
+  const request = open();
+  request.scope.retain(() => 301 * KB);
+  clock.pass(101);
+  expect(request.isAborted).toBe(true);
+});
