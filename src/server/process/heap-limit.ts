@@ -1,7 +1,7 @@
 /**
- * Raises V8's heap limit to the memory of the machine or container, and sizes libuv's thread pool.
+ * Fits V8's heap and glibc's allocator to the machine or container, and sizes libuv's thread pool.
  *
- * Both can only be set at startup, and V8's default limit is at most 4 GiB. The process therefore
+ * All can only be set at startup, and V8's default limit is at most 4 GiB. The process therefore
  * re-executes itself with `execve`, which keeps its pid, arguments and standard streams. This file
  * imports little, because everything loaded before the `execve` is loaded twice.
  */
@@ -20,25 +20,29 @@ const NOT_INHERITED = /--inspect|\/dev\/fd\/|\/proc\/self\/fd\//;
 /**
  * Makes glibc allocate each slab of values with mmap, so that freed slabs return to the operating
  * system. By default, glibc soon moves such allocations to its heap, which keeps freed memory. The
- * arena limit stops each helper thread from keeping free memory of its own.
+ * arena limit stops each helper thread from keeping free memory of its own. With little memory,
+ * smaller buffers are mapped too.
  */
-const ALLOCATOR = {
-  MALLOC_MMAP_THRESHOLD_: String(MIB),
-  MALLOC_TRIM_THRESHOLD_: String(16 * MIB),
-  MALLOC_ARENA_MAX: "2",
-};
+function allocatorSettings(machineBytes: number): LaunchContext["env"] {
+  const mappedBytes = machineBytes < SMALL_MACHINE_BYTES ? 32 * 1024 : MIB;
+  return {
+    MALLOC_MMAP_THRESHOLD_: String(mappedBytes),
+    MALLOC_TRIM_THRESHOLD_: String(Math.floor(Math.min(machineBytes / 64, 16 * MIB))),
+    MALLOC_ARENA_MAX: "2",
+  };
+}
 /**
  * libuv lets DNS lookups use half of its threads. With the default of four, two slow names would
  * delay every other lookup.
  */
 const THREAD_POOL = { UV_THREADPOOL_SIZE: "16" };
 
-/**
- * On machines of at least this size, V8's young generation is larger than needed. Shrinking it by
- * 48 MiB costs no measurable CPU time, even with a thousand concurrent requests.
- */
-const LARGE_MACHINE_BYTES = 4096 * MIB;
+/** A larger young generation saves no measurable CPU time, even with 1,000 open requests. */
 const SEMI_SPACE_MIB = 16;
+/** Below this size, the young generation shrinks in proportion to the memory. */
+const LARGE_MACHINE_BYTES = 2048 * MIB;
+/** Below this size, the gaps in glibc's heap matter more than the time that mmap takes. */
+const SMALL_MACHINE_BYTES = 1024 * MIB;
 
 /** The inputs that decide whether the process re-executes itself. */
 export interface LaunchContext {
@@ -48,7 +52,6 @@ export interface LaunchContext {
   readonly args: readonly string[];
   readonly execArgv: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
-  readonly heapLimitBytes: number;
   readonly machineBytes: number;
 }
 
@@ -87,26 +90,21 @@ export function reexecEnvironment(launch: LaunchContext): LaunchContext["env"] |
   if (!isNamedEtcd && !COMMANDS.has(commandIn(args) ?? "")) return null;
   const texts = [...args, ...execArgv, ...Object.values(env)];
   if (texts.some((text) => NOT_INHERITED.test(text ?? ""))) return null;
-  const raised = withFittingHeap(launch);
-  if (raised === null && "UV_THREADPOOL_SIZE" in env) return null;
-  return { ...THREAD_POOL, ...(raised ?? env) };
+  const defaults = { ...THREAD_POOL, ...allocatorSettings(launch.machineBytes) };
+  const wanted: LaunchContext["env"] = { ...defaults, ...withFittingHeap(launch) };
+  return Object.keys(wanted).every((name) => wanted[name] === env[name]) ? null : wanted;
 }
 
-/** Returns null if the heap fits the memory, or if the operator has limited it. */
-function withFittingHeap(launch: LaunchContext): LaunchContext["env"] | null {
-  const { execArgv, env } = launch;
+/** Sizes the heap for the memory, unless the operator has limited it. */
+function withFittingHeap({ execArgv, env, machineBytes }: LaunchContext): LaunchContext["env"] {
   const options = env["NODE_OPTIONS"] ?? "";
-  if ([options, ...execArgv].some((text) => HEAP_OPTION.test(text))) return null;
-  // V8 oversizes the heap if it misses the limit of a parent control group.
-  const isOversized = launch.heapLimitBytes > 2 * launch.machineBytes;
-  if (launch.heapLimitBytes >= launch.machineBytes && !isOversized) return null;
+  if ([options, ...execArgv].some((text) => HEAP_OPTION.test(text))) return env;
   // The single executable takes options of Node.js only from the environment.
-  const limit = `--max-old-space-size=${Math.floor(launch.machineBytes / MIB)}`;
-  const share = Math.min(launch.machineBytes / LARGE_MACHINE_BYTES, 1);
-  const semiSpace = `--max-semi-space-size=${Math.ceil(share * SEMI_SPACE_MIB)}`;
-  const young = share === 1 || isOversized ? semiSpace : "";
+  const limit = `--max-old-space-size=${Math.floor(machineBytes / MIB)}`;
+  const share = Math.min(machineBytes / LARGE_MACHINE_BYTES, 1);
+  const young = `--max-semi-space-size=${Math.ceil(share * SEMI_SPACE_MIB)}`;
   // Later options win.
-  return { ...ALLOCATOR, ...env, NODE_OPTIONS: [young, options, limit].filter(Boolean).join(" ") };
+  return { ...env, NODE_OPTIONS: [young, options, limit].filter(Boolean).join(" ") };
 }
 
 /**
@@ -123,7 +121,6 @@ export function ensureHeapLimit(): void {
     args,
     execArgv,
     env: process.env,
-    heapLimitBytes: getHeapStatistics().heap_size_limit,
     machineBytes: machineMemoryBytes(),
   });
   if (env === null) return;

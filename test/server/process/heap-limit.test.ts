@@ -13,7 +13,6 @@ const usual: LaunchContext = {
   args: ["serve"],
   execArgv: [],
   env: { HOME: "/root" },
-  heapLimitBytes: 4 * GIB,
   machineBytes: 24 * GIB,
 };
 
@@ -45,14 +44,14 @@ test("existing Node.js options and allocator variables are preserved", () => {
 });
 
 test.each<[string, Partial<LaunchContext>]>([
-  ["its heap is large enough", { machineBytes: 2 * GIB }],
   ["a Node.js flag limits its heap", { execArgv: ["--max-old-space-size=128"] }],
   ["NODE_OPTIONS limits its heap", { env: { NODE_OPTIONS: "--max_old_space_size=128" } }],
   ["a percentage flag limits its heap", { execArgv: ["--max-old-space-size-percentage=50"] }],
-])("only the thread pool is sized if %s", (_why, given) => {
+])("only the thread pool and the allocator are set if %s", (_why, given) => {
   const launch = { ...usual, ...given };
   const env = reexecEnvironment(launch);
-  expect(env).toEqual({ ...launch.env, UV_THREADPOOL_SIZE: "16" });
+  expect(env).toMatchObject({ ...launch.env, UV_THREADPOOL_SIZE: "16", MALLOC_ARENA_MAX: "2" });
+  expect(env?.["NODE_OPTIONS"]).toBe(launch.env["NODE_OPTIONS"]);
   expect(reexecEnvironment({ ...launch, env })).toBeNull();
 });
 
@@ -64,14 +63,11 @@ test.each<[string, Partial<LaunchContext>]>([
   expect(reexecEnvironment({ ...usual, ...launch })).toBeNull();
 });
 
-test("on a machine with little memory, V8's default young generation size is kept", () => {
-  const small = { ...usual, heapLimitBytes: 2 ** 27, machineBytes: 2 ** 28 };
-  expect(reexecEnvironment(small)?.["NODE_OPTIONS"]).toBe("--max-old-space-size=256");
-});
-
-test("a heap that V8 has sized for more memory than the limit allows is reduced", () => {
-  const env = reexecEnvironment({ ...usual, machineBytes: GIB / 2 });
-  expect(env?.["NODE_OPTIONS"]).toBe("--max-semi-space-size=2 --max-old-space-size=512");
+test("a small machine gets a small heap, and an allocator that returns small buffers", () => {
+  expect(reexecEnvironment({ ...usual, machineBytes: GIB / 4 })).toMatchObject({
+    NODE_OPTIONS: "--max-semi-space-size=2 --max-old-space-size=256",
+    MALLOC_MMAP_THRESHOLD_: "32768",
+  });
 });
 
 test.each([
