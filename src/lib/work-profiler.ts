@@ -22,6 +22,7 @@ const NOTHING: WorkSample = { what: UNNAMED, ms: 0 };
 export class WorkProfiler {
   readonly #now: () => number;
   readonly #cpuTime: () => number;
+  readonly #onSample: () => void;
   #what = "the start";
   #measuredAt: number;
   #cpuMs: number;
@@ -30,11 +31,13 @@ export class WorkProfiler {
 
   /**
    * `now` returns monotonic time, and `cpuTime` the CPU time of this thread, which excludes time
-   * spent on other processes. Both are in milliseconds.
+   * spent on other processes. Both are in milliseconds. `onSample` is called every few
+   * milliseconds while there is work.
    */
-  constructor(now: () => number, cpuTime: () => number) {
+  constructor(now: () => number, cpuTime: () => number, onSample = (): void => {}) {
     this.#now = now;
     this.#cpuTime = cpuTime;
+    this.#onSample = onSample;
     this.#measuredAt = now();
     this.#cpuMs = cpuTime();
   }
@@ -62,5 +65,6 @@ export class WorkProfiler {
     this.#cpuMs = cpuTime;
     this.#ms += ms;
     if (ms > this.#longest.ms) this.#longest = { what: this.#what, ms };
+    this.#onSample();
   }
 }

@@ -80,6 +80,7 @@ export async function openNode(
     raft: { ...raftOptions(config, self.bootstrap), hasWatchers, pauseMs: followCpuLimit(jobs) },
     random,
     snapshots: snapshotLimits(config),
+    resultsBytesMax: memoryAllowances().results,
     segmentBytesMax: segmentBytes(config),
     allowsFiller: () => store.format >= FORMAT_4,
     disk,

@@ -4,12 +4,13 @@ import { checkNodeInternals } from "../net/listener/node-internals.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import { backupWarnings } from "../backup/warnings.ts";
 import type { Config } from "./config/config.ts";
-import { maxClientConnections } from "./config/memory.ts";
-import { largeQuotaWarning } from "./config/sizing.ts";
-import { clientServerLimits } from "../http/limits.ts";
+import { maxClientConnections, memoryAllowances } from "./config/memory.ts";
+import { largeQuotaWarning, smallMemoryWarning } from "./config/sizing.ts";
+import { portsWithTls } from "./config/tls-settings.ts";
 import { WorkProfiler } from "../lib/work-profiler.ts";
 import { clampToFdLimit, fdLimitWarning, openFileLimit } from "./process/descriptors.ts";
 import { cpuTimeMs } from "./process/event-loop-monitor.ts";
+import { freeMemory } from "./process/free-memory.ts";
 import { nodeClock } from "../lib/node-clock.ts";
 import { NameResolver } from "../lib/node-resolver.ts";
 import { Jobs } from "../lib/node-jobs.ts";
@@ -54,17 +55,19 @@ export async function createContext(options: StartOptions): Promise<Context> {
   const signedTokens = await openSignedTokens(config.authToken);
   const files = openFileLimit();
   const wanted = {
-    clients: Math.min(clientServerLimits.connectionsMax, maxClientConnections()),
+    clients: maxClientConnections(portsWithTls(config).clients),
     peers: PEER_CONNECTIONS_MAX,
   };
   const warnings = [
     loopbackListenerWarning(config),
     ...backupWarnings(config.backupTo, config.backupRecipient),
     fdLimitWarning(wanted, files),
+    smallMemoryWarning(),
     largeQuotaWarning(config),
   ];
   for (const warning of warnings) if (warning !== null) log.warn(warning);
-  const turns = new WorkProfiler(() => performance.now(), cpuTimeMs);
+  const free = freeMemory(memoryAllowances().garbage);
+  const turns = new WorkProfiler(() => performance.now(), cpuTimeMs, free.check);
   const monitoring = new Monitoring({ config, log, security, filesMax: files }, turns);
   return {
     ...options,
@@ -74,7 +77,7 @@ export async function createContext(options: StartOptions): Promise<Context> {
     connections: clampToFdLimit(wanted, files),
     turns,
     monitoring,
-    requests: createRequestLayer(log, turns, monitoring.metrics),
+    requests: createRequestLayer({ log, turns, free }, monitoring.metrics),
     jobs: new Jobs((name) => turns.begin(name)),
   };
 }

@@ -5,6 +5,7 @@ import { nodeClock } from "../lib/node-clock.ts";
 import { Scheduler } from "../lib/scheduler.ts";
 import type { WorkProfiler } from "../lib/work-profiler.ts";
 import { RequestLayer } from "../net/request/scope.ts";
+import type { FreeMemory } from "./process/free-memory.ts";
 import { failStop } from "./process/lifetime.ts";
 import { memoryAllowances } from "./config/memory.ts";
 import type { Log } from "./process/log.ts";
@@ -34,12 +35,15 @@ export function createGuard(log: Log, report: GuardDeps["report"]): Guard {
   return new Guard({ failStop: (error) => failStop(log, error), report });
 }
 
-export function createRequestLayer(log: Log, turns: WorkProfiler, metrics: Metrics): RequestLayer {
+export function createRequestLayer(
+  { log, turns, free }: { log: Log; turns: WorkProfiler; free: FreeMemory },
+  metrics: Metrics,
+): RequestLayer {
   const bytesMax = memoryAllowances().requests;
   const guard = createGuard(log, (error, what) => requests.report(error, what));
   const requests: RequestLayer = new RequestLayer({
     scheduler: new Scheduler(nodeClock, (what) => turns.begin(what), guard),
-    memory: { bytesMax, stallTimeoutMs: clientServerLimits.stallTimeoutMs },
+    memory: { bytesMax, stallTimeoutMs: clientServerLimits.stallTimeoutMs, isFree: free.has },
     onError: throttled((error: unknown, what: string) => {
       log.error(
         { err: error },

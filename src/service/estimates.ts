@@ -9,7 +9,7 @@ import { FORMAT } from "../core/kv/format.ts";
 import { rulesOfFormat } from "../core/kv/rules.ts";
 
 /** The store rejects a transaction with a larger result, so this caps the reservation. */
-export const TXN_BYTES_MAX = rulesOfFormat(FORMAT).txnReadBytesMax;
+const TXN_BYTES_MAX = rulesOfFormat(FORMAT).txnReadBytesMax;
 
 /** The memory per key in a result. Large values are shared rather than copied. */
 const COPIED_KEY_BYTES = 512;

@@ -30,11 +30,12 @@ import type { Scheduler } from "../lib/scheduler.ts";
 import { listMemoryBytes, WINDOW_BYTES, workingMemoryBytes } from "../net/request/limits.ts";
 import {
   reserveBeyondEstimate,
+  checkResultFits,
   inSlices,
   resultBytesMax,
   waitForFirstSlice,
 } from "../net/request/slices.ts";
-import { rangeBytes, returnedBytes, TXN_BYTES_MAX } from "./estimates.ts";
+import { rangeBytes, returnedBytes } from "./estimates.ts";
 
 export interface KeysAtRevision {
   readonly keys: readonly Key[];
@@ -189,7 +190,10 @@ export class Reads {
       );
     const { found, ...listing } = await this.#read(
       { call, revision: at, needs: [rangeRequirement(query, "read")], memory },
-      (revision) => store.readQuery(query, revision, bytesMax),
+      (revision) => {
+        checkResultFits(call, call.scope?.reservedBytes ?? 0);
+        return store.readQuery(query, revision, bytesMax);
+      },
     );
     this.#deps.traffic.onRead(call, query.key, found?.bytes ?? 0);
     if (found === null) throw tooLarge(bytesMax);
@@ -252,13 +256,11 @@ export class Reads {
     const { readBarrier, store, permissions, scheduler } = this.#deps;
     await readBarrier.waitLinearizable(call);
     const command = { type: "txn", ...txn } as const;
-    const bytesMax = Math.max(TXN_BYTES_MAX, resultBytesMax(call));
-    await waitForFirstSlice(
-      scheduler,
-      call,
-      workingMemoryBytes(returnedBytes(store, command, bytesMax)),
-    );
+    const bytesMax = resultBytesMax(call);
+    const bytes = returnedBytes(store, command, bytesMax);
+    await waitForFirstSlice(scheduler, call, workingMemoryBytes(bytes));
     permissions.authorize(call, "user");
+    checkResultFits(call, bytes);
     const result = await inSlices(scheduler, call, store.readTxn(txn, userOf(call), bytesMax));
     permissions.recordResult(call, command, result);
     if (!result.ok) throw refusalError(result);

@@ -43,6 +43,8 @@ export interface NodeDeps<Result> {
   readonly machine: StateMachine<Result>;
   readonly snapshots: Snapshots;
   readonly guard: Guard;
+  /** The size limit of the recent results, which may contain large values. */
+  readonly resultsBytesMax?: number | undefined;
   /** Called after a turn that changed role, term, leader, `isRecovering` or `isRolledBack`. */
   readonly onChange: (now: RaftStatus, before: RaftStatus) => void;
   /** Called after a turn in which the configuration changed or was committed. */
@@ -101,7 +103,8 @@ export class RaftNode<Result> {
   constructor(deps: NodeDeps<Result>) {
     this.deps = deps;
     this.commitRecorder = new CommitRecorder(deps.raft.core, deps.log);
-    this.waiters = new Waiters((result) => deps.machine.resultBytes(result), deps.guard);
+    const bytesOf = (result: Result): number => deps.machine.resultBytes(result);
+    this.waiters = new Waiters(bytesOf, deps.guard, deps.resultsBytesMax);
     this.lastStatus = deps.raft.status(deps.runtime.now());
     this.reads = new ReadBatches(deps);
     deps.snapshots.attach((input) => this.enqueue(input));

@@ -24,6 +24,7 @@ export interface OpenNodeOptions<Result> extends WalOptions {
   readonly raft: Omit<RaftOptions, "random">;
   readonly random: Random;
   readonly snapshots: SnapshotLimits;
+  readonly resultsBytesMax?: number;
   /** The incarnation under which the node is recovering, or null if it has lost no data. */
   readonly recoveringAs: string | null;
   readonly disk: Disk;
@@ -209,9 +210,9 @@ function assemble<Result>(
     snapshots: storage.snapshots,
     heal: (damage, done) => snapshots.healFromMemory(damage, done),
   });
-  const { onChange, onConfiguration, onApplied, beforeProposal } = options;
-  const events = { onChange, onConfiguration, onApplied, beforeProposal, guard };
-  const node = new RaftNode({ raft, log: wal, transport, runtime, machine, snapshots, ...events });
+  const { onChange, onConfiguration, onApplied, beforeProposal, resultsBytesMax } = options;
+  const given = { onChange, onConfiguration, onApplied, beforeProposal, resultsBytesMax, guard };
+  const node = new RaftNode({ raft, log: wal, transport, runtime, machine, snapshots, ...given });
   const segment = must(wal.durable.at(-1), "startup created no segment").sequence;
   const start = newStartNumber(segment, options.random);
   return { node, raft, wal, commit, start, scrub, headroom, notes: storage.notes };

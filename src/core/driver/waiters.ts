@@ -29,8 +29,6 @@ interface WaitingProposal<Result> {
  * the last results are kept for a while.
  */
 const RECENT_MAX = 8192;
-/** The size limit of the recent results, which may contain large values. */
-const RECENT_BYTES_MAX = 32 * 1024 * 1024;
 
 interface Applied<Result> {
   readonly position: Position;
@@ -48,11 +46,13 @@ export class Waiters<Result> {
   /** Reads that were confirmed together share an index, so there are few indexes. */
   private readonly indexes = new TransientMap<Index, Set<{ readonly done: () => void }>>();
   private readonly guard: Guard;
+  private readonly recentBytesMax: number;
 
   /** `bytesOf` estimates how many bytes of memory a result retains. */
-  constructor(bytesOf: (result: Result) => number, guard = UNGUARDED) {
+  constructor(bytesOf: (result: Result) => number, guard = UNGUARDED, recentBytesMax = Infinity) {
     this.bytesOf = bytesOf;
     this.guard = guard;
+    this.recentBytesMax = recentBytesMax;
   }
 
   /**
@@ -121,8 +121,8 @@ export class Waiters<Result> {
     this.forget(at);
     this.recent[at] = applied;
     this.recentBytes += applied.bytes;
-    // Evict the oldest results first. In the ring buffer they follow the newest.
-    for (let next = at + 1; this.recentBytes > RECENT_BYTES_MAX; next++) {
+    // Evict the oldest results first. In the ring buffer they follow the newest, which stays.
+    for (let next = at + 1; this.recentBytes > this.recentBytesMax + applied.bytes; next++) {
       this.forget(next % RECENT_MAX);
     }
   }

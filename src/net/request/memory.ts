@@ -23,6 +23,8 @@ export interface MemoryLimits {
   readonly bytesMax: number;
   /** A request can be evicted when its client has made no progress for this long. */
   readonly stallTimeoutMs: number;
+  /** Whether the process has this much free memory now. */
+  readonly isFree?: (bytes: number) => boolean;
 }
 
 /** The share of each pool in the budget. */
@@ -97,6 +99,11 @@ export class MemoryBudget {
 
   sizeOf(pool: Pool): number {
     return this.#limits.bytesMax * POOLS[pool];
+  }
+
+  /** A result that exceeds the `work` pool needs memory that other consumers are not using. */
+  canHold(bytes: number): boolean {
+    return bytes <= this.sizeOf("work") || (this.#limits.isFree?.(bytes) ?? true);
   }
 
   hasRoom(pool: Pool, client: string, bytes = 1): boolean {

@@ -40,9 +40,14 @@ export async function inSlices<Result>(
   return next.value;
 }
 
-/** The largest result that may be built in one piece: the size of the `work` pool. */
+/** The largest result that may be built in one piece: the `work` pool, but at least 24 MiB. */
 export function resultBytesMax({ scope }: Call): number {
-  return scope?.layer.memory.sizeOf("work") ?? 0;
+  return Math.max(scope?.layer.memory.sizeOf("work") ?? 0, 24 * 1024 * 1024);
+}
+
+/** Call this just before a result is built. Throws OVERLOADED if it does not fit in memory now. */
+export function checkResultFits({ scope }: Call, bytes: number): void {
+  if (scope?.layer.memory.canHold(bytes) === false) throw noMemoryError();
 }
 
 /** Accounts for a result that exceeds its reservation. Throws `errorOf()` if there is no room. */

@@ -1,17 +1,21 @@
 /** How a node divides its memory. The parts of `requests` are in src/net/request/memory.ts. */
 import { getHeapStatistics } from "node:v8";
+import { clientServerLimits } from "../../http/limits.ts";
 import { machineMemoryBytes } from "../process/heap-limit.ts";
 
 const MIB = 1024 * 1024;
 
-/** The memory of a node without data. */
-export const BASELINE_MEMORY_BYTES = 40 * MIB;
-/** The default quota, as a share of the memory beyond BASELINE_MEMORY_BYTES. */
+/** Less memory is divided as if it were this much, because smaller allowances would not work. */
+const DIVIDED_BYTES_MIN = 128 * MIB;
+/** The memory of a node without data, apart from mapped files, which the kernel can reclaim. */
+const IDLE_BYTES = 52 * MIB;
+/** The memory that earns no quota. Raising it would put full clusters over their quota. */
+export const QUOTA_OFFSET_BYTES = 40 * MIB;
+/** The default quota, as a share of the memory beyond QUOTA_OFFSET_BYTES. */
 export const DEFAULT_QUOTA_RATIO = 1 / 4;
 export const QUOTA_BYTES_MIN = 4 * MIB;
-/** The memory required per allowed connection. One with a pending request uses up to 19 KB. */
-const CONNECTION_SHARE_BYTES = 40 * 1024;
-const CONNECTIONS_MIN = 1_024;
+/** The memory of a connection with a pending request, as measured with 2,000 watches. */
+const CONNECTION_BYTES = { plain: 25 * 1024, tls: 75 * 1024 } as const;
 /** The maximum size of V8's young generation, which cannot hold long-lived data. */
 const YOUNG_BYTES = 96 * MIB;
 
@@ -24,39 +28,52 @@ export function availableBytes(): number {
   return heap >= machine ? machine : heap - YOUNG_BYTES;
 }
 
-/** The memory limit of each consumer, in bytes. With 512 MiB or more, the sum fits in `bytes`. */
-export function memoryAllowances(bytes = availableBytes()) {
-  const data = Math.max(
-    Math.floor((bytes - BASELINE_MEMORY_BYTES) * DEFAULT_QUOTA_RATIO),
-    QUOTA_BYTES_MIN,
-  );
-  const requests = Math.max(Math.min(Math.floor(bytes / 8), 512 * MIB), 80 * MIB);
-  return {
-    idle: BASELINE_MEMORY_BYTES,
-    /** Keys, leases and users: the default quota. */
-    data,
-    /** History and stored responses. An estimate, because the store enforces their limits. */
-    history: data * 0.4,
-    /** Requests and responses. The minimum fits a few of the largest. */
-    requests,
-    /** The commands of in-flight writes, which are copies of their requests. */
-    pendingWrites: requests / 4,
-    /** Replaced versions that a scheduled backup keeps. It also limits the archive's queue. */
-    backup: requests / 2,
-    /** The log while a snapshot is written. */
-    log: bytes / 4,
-    /** The old state, if it stays in memory while a received snapshot loads. */
-    oldState: Math.min(bytes / 16, 64 * MIB),
-  } as const;
+/** The default quota: the memory for keys, leases and users. */
+export function defaultQuotaBytes(bytes = availableBytes()): number {
+  return Math.max(Math.floor((bytes - QUOTA_OFFSET_BYTES) * DEFAULT_QUOTA_RATIO), QUOTA_BYTES_MIN);
 }
 
 /**
- * The maximum number of client connections. Their memory is not among the allowances: at this
- * limit, they can take almost half of `bytes` in addition.
+ * The memory limit of each consumer, in bytes. Each takes at most a share of what those before it
+ * have left, so the sum fits.
  */
-export function maxClientConnections(bytes = availableBytes()): number {
-  return Math.max(
-    Math.floor((bytes - BASELINE_MEMORY_BYTES) / CONNECTION_SHARE_BYTES),
-    CONNECTIONS_MIN,
-  );
+export function memoryAllowances(available = availableBytes()) {
+  const bytes = Math.max(available, DIVIDED_BYTES_MIN);
+  let left = bytes;
+  const take = (wanted: number, shareMax = 1): number => {
+    const taken = Math.floor(Math.min(wanted, left * shareMax));
+    left -= taken;
+    return taken;
+  };
+  const data = defaultQuotaBytes(bytes);
+  const requests = Math.min(bytes / 8, 512 * MIB);
+  return {
+    idle: take(IDLE_BYTES),
+    data: take(data),
+    /** History and stored responses. An estimate, because the store enforces their limits. */
+    history: take(data * 0.4),
+    /** What V8 has not yet collected: see process/free-memory.ts. */
+    garbage: take(4 * MIB + bytes / 16),
+    /** Requests and responses. */
+    requests: take(requests, 1 / 3),
+    /** The commands of in-flight writes, which are copies of their requests. */
+    pendingWrites: take(requests / 4, 1 / 8),
+    connections: take(clientServerLimits.connectionsMax * CONNECTION_BYTES.plain, 1 / 2),
+    /** The log while a snapshot is written. */
+    log: take(bytes / 4, 2 / 3),
+    /** Replaced versions that a scheduled backup keeps. It also limits the archive's queue. */
+    backup: take(requests / 2, 1 / 2),
+    /** The results of recent entries, for the writes that this node has forwarded. */
+    results: take(32 * MIB, 2 / 3),
+    /** The old state, if it stays in memory while a received snapshot loads. */
+    oldState: take(64 * MIB, 1 / 2),
+    /** Connections also get most of the rest, which they need with TLS. */
+    moreConnections: take(left, 7 / 8),
+  } as const;
+}
+
+export function maxClientConnections(hasTls: boolean, bytes = availableBytes()): number {
+  const { connections, moreConnections } = memoryAllowances(bytes);
+  const count = (connections + moreConnections) / CONNECTION_BYTES[hasTls ? "tls" : "plain"];
+  return Math.min(Math.floor(count), clientServerLimits.connectionsMax);
 }

@@ -4,7 +4,8 @@ import { cpuLimit } from "../../lib/node-system.ts";
 import type { Config } from "./config.ts";
 import {
   availableBytes,
-  BASELINE_MEMORY_BYTES,
+  QUOTA_OFFSET_BYTES,
+  defaultQuotaBytes,
   memoryAllowances,
   QUOTA_BYTES_MIN,
   DEFAULT_QUOTA_RATIO,
@@ -33,6 +34,8 @@ const HISTORY_DISK_SHARE = 1 / 8;
 /** How long a stopping node still serves open connections. deploy/proxy relies on this value. */
 export const STOP_NOTICE_MS = 500;
 
+/** With less memory, a few of the largest requests can exhaust a full node. */
+const MEMORY_BYTES_MIN = 256 * MIB;
 /** Enough for a node with little data and many clients. */
 const RECOMMENDED_BYTES_MIN = 512e6;
 /** A configured quota above this share of the memory causes a warning. */
@@ -42,8 +45,8 @@ const QUOTA_SHARE_MAX = 0.5;
  * is a margin, because free space is checked only once a second.
  */
 const QUOTA_DISK_SHARE = 1 / 4;
-/** A snapshot is due when the log reaches this share of the memory. */
-const LOG_SHARE = 1 / 16;
+/** A snapshot is due when the log reaches this share of its allowance. */
+const LOG_SHARE = 1 / 4;
 /** The share of the disk for the log while a snapshot is written. */
 const LOG_DISK_SHARE_MAX = 1 / 8;
 const UNLIMITED = Number.MAX_SAFE_INTEGER;
@@ -51,7 +54,14 @@ const UNLIMITED = Number.MAX_SAFE_INTEGER;
 /** How much data this node can hold, as `src/core/kv/quota.ts` counts it. */
 export function quotaBytes(config: Pick<Config, "quotaBytes" | "diskQuotaBytes">): number {
   const ofDisk = Math.floor((config.diskQuotaBytes ?? UNLIMITED) * QUOTA_DISK_SHARE);
-  return config.quotaBytes ?? Math.min(memoryAllowances().data, ofDisk);
+  return config.quotaBytes ?? Math.min(defaultQuotaBytes(), ofDisk);
+}
+
+/** A warning if this node has too little memory for its limits to protect it. */
+export function smallMemoryWarning(bytes = machineMemoryBytes()): string | null {
+  if (bytes >= MEMORY_BYTES_MIN) return null;
+  const [own, least] = [Math.floor(bytes / MIB), MEMORY_BYTES_MIN / MIB];
+  return `${own} MiB of memory may run out under load: the minimum is ${least} MiB`;
 }
 
 /** A warning if the quota may need more memory than this node has. */
@@ -59,7 +69,7 @@ export function largeQuotaWarning(config: Pick<Config, "quotaBytes">): string | 
   const bytes = config.quotaBytes;
   const available = availableBytes();
   const most = Math.max(
-    Math.floor((available - BASELINE_MEMORY_BYTES) * QUOTA_SHARE_MAX),
+    Math.floor((available - QUOTA_OFFSET_BYTES) * QUOTA_SHARE_MAX),
     QUOTA_BYTES_MIN,
   );
   if (bytes === null || bytes <= most) return null;
@@ -83,9 +93,9 @@ export interface Requirements {
 /** `dataBytes` is the size of the data in memory, as `src/core/kv/quota.ts` counts it. */
 export function requirementsFor(dataBytes: number): Requirements {
   return {
-    memoryBytes: BASELINE_MEMORY_BYTES + dataBytes / QUOTA_SHARE_MAX,
+    memoryBytes: QUOTA_OFFSET_BYTES + dataBytes / QUOTA_SHARE_MAX,
     recommendedMemoryBytes: Math.max(
-      BASELINE_MEMORY_BYTES + dataBytes / DEFAULT_QUOTA_RATIO,
+      QUOTA_OFFSET_BYTES + dataBytes / DEFAULT_QUOTA_RATIO,
       RECOMMENDED_BYTES_MIN,
     ),
     diskBytes: 2 * dataBytes + Math.max(GIB, dataBytes) + SEGMENT_BYTES_MAX,
@@ -113,7 +123,7 @@ function memoryRemedy(neededBytes: number): string {
  * Caps `snapshotBytes` to fit the memory and the disk, and sets the disk quota to the disk size.
  */
 export function fitToResources(config: Config, { total }: DiskSpace): Config {
-  const most = Math.min(availableBytes() * LOG_SHARE, total * DISK_SHARE);
+  const most = Math.min(memoryAllowances().log * LOG_SHARE, total * DISK_SHARE);
   const snapshotBytes = Math.min(config.snapshotBytes, Math.floor(most));
   return { ...config, snapshotBytes, diskQuotaBytes: total };
 }

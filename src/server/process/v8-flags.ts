@@ -68,7 +68,10 @@ function isAtLeast(version: string, major: number, minor: number): boolean {
 
 /** Runs a full garbage collection synchronously. */
 export function collectGarbage(): void {
-  exposedGc()();
+  const gc = exposedGc();
+  gc();
+  // Another thread frees the byte arrays. The next collection waits for it.
+  gc({ type: "minor" });
 }
 
 /**

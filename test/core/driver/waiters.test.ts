@@ -72,3 +72,12 @@ test("a callback waiting for an index runs only after that index is applied", ()
   waiters.reached(asIndex(5));
   expect(reached).toEqual([4, 5]);
 });
+
+test("recent results are limited in size, but the newest is always kept", () => {
+  waiters = new Waiters((result) => result.length, undefined, 3);
+  waiters.applied(position(4, 1), "of four");
+  waiters.applied(position(5, 1), "of five");
+  waiters.resolveApplied(position(4, 1), record("four"));
+  waiters.resolveApplied(position(5, 1), record("five"));
+  expect(outcomes).toMatchObject({ four: { kind: "unknown" }, five: { kind: "applied" } });
+});

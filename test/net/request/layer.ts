@@ -15,8 +15,9 @@ export function testLayer({
   stallTimeoutMs = 5_000,
   scheduler = new Scheduler(nodeClock),
   onError = rethrow,
+  isFree = (): boolean => true,
 } = {}): RequestLayer {
-  return new RequestLayer({ scheduler, memory: { bytesMax, stallTimeoutMs }, onError });
+  return new RequestLayer({ scheduler, memory: { bytesMax, stallTimeoutMs, isFree }, onError });
 }
 
 /** A request whose client reads only when the test triggers it. */

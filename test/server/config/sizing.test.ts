@@ -5,6 +5,7 @@ import {
   largeQuotaWarning,
   quotaBytes,
   serviceSettings,
+  smallMemoryWarning,
 } from "../../../src/server/config/sizing.ts";
 import { agesAt, apply, put } from "../../core/kv/fixtures.ts";
 
@@ -37,4 +38,9 @@ test("recent history is kept while under the quota, unless a disk is nearly full
   expect(due()).toBe(null);
   apply(store, { type: "quota", bytes: 1e9, isDiskLow: true });
   expect(due()).toBe(4);
+});
+
+test("too little memory causes a warning that names the minimum", () => {
+  expect(smallMemoryWarning(2 ** 28)).toBe(null);
+  expect(smallMemoryWarning(2 ** 28 - 1)).toMatch(/^255 MiB .* the minimum is 256 MiB$/);
 });

@@ -459,8 +459,8 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     edits: [
       {
         file: "src/server/config/sizing.ts",
-        from: "Math.min(memoryAllowances().data, ofDisk)",
-        to: "memoryAllowances().data",
+        from: "Math.min(defaultQuotaBytes(), ofDisk)",
+        to: "defaultQuotaBytes()",
       },
     ],
     tests: ["test/server/config/sizing.test.ts"],

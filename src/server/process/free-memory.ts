@@ -1,0 +1,43 @@
+/**
+ * Measures the free memory, and collects garbage before it runs out. V8 does not know the limit,
+ * and large writes leave tens of megabytes of byte arrays while it marks in the background.
+ */
+import { readSystemFile } from "../../lib/node-system.ts";
+import { machineMemoryBytes } from "./heap-limit.ts";
+import { allocatedBytes, collectGarbage } from "./v8-flags.ts";
+
+/** What a node can allocate between two checks: several copies of the largest request. */
+const BURST_BYTES = 60 * 1024 * 1024;
+
+/** Mapped files count as free, because the kernel can reclaim them. */
+function freeBytes(): number {
+  const kib = /^RssAnon:\s*(\d+)/m.exec(readSystemFile("/proc/self/status"))?.[1];
+  return machineMemoryBytes() - (kib === undefined ? allocatedBytes() : 1024 * Number(kib));
+}
+
+export interface FreeMemory {
+  /** Call this often during work. A collection stops the node, so it runs only near the limit. */
+  readonly check: () => void;
+  /** Whether `bytes` are free beside the allowance for garbage, if necessary after a collection. */
+  readonly has: (bytes: number) => boolean;
+}
+
+export function freeMemory(
+  garbageBytes: number,
+  memory = { allocatedBytes, freeBytes, collectGarbage },
+): FreeMemory {
+  let lowestBytes = 0;
+  const has = (bytes: number): boolean => {
+    const isFree = (): boolean => memory.freeBytes() >= bytes + garbageBytes;
+    if (!isFree()) memory.collectGarbage();
+    lowestBytes = memory.allocatedBytes();
+    return isFree();
+  };
+  const check = (): void => {
+    const bytes = memory.allocatedBytes();
+    lowestBytes = Math.min(lowestBytes, bytes);
+    // A node whose memory is all in use would otherwise collect at every check.
+    if (bytes - lowestBytes >= garbageBytes / 2) has(BURST_BYTES);
+  };
+  return { check, has };
+}
