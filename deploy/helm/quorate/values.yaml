@@ -24,7 +24,8 @@ persistence:
   # The default is the cluster's default class.
   storageClass: ""
 
-# The quota for data is about a quarter of the memory limit.
+# The quota for data is about a quarter of the memory limit, which must be 256Mi or more.
+# It also limits the connections: see "Sizing" in docs/CONFIGURATION.md.
 resources:
   requests: { cpu: 250m, memory: 512Mi }
   limits: { memory: 1Gi }
