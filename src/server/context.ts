@@ -7,6 +7,7 @@ import type { Config } from "./config/config.ts";
 import { maxClientConnections, memoryAllowances } from "./config/memory.ts";
 import { largeQuotaWarning, smallMemoryWarning } from "./config/sizing.ts";
 import { portsWithTls } from "./config/tls-settings.ts";
+import { clientServerLimits } from "../http/limits.ts";
 import { WorkProfiler } from "../lib/work-profiler.ts";
 import { clampToFdLimit, fdLimitWarning, openFileLimit } from "./process/descriptors.ts";
 import { cpuTimeMs } from "./process/event-loop-monitor.ts";
@@ -54,8 +55,9 @@ export async function createContext(options: StartOptions): Promise<Context> {
   const backupTarget = await openBackupTarget(config, lookup);
   const signedTokens = await openSignedTokens(config.authToken);
   const files = openFileLimit();
+  const hasTls = portsWithTls(config).clients;
   const wanted = {
-    clients: maxClientConnections(portsWithTls(config).clients),
+    clients: Math.min(clientServerLimits.connectionsMax, maxClientConnections(hasTls)),
     peers: PEER_CONNECTIONS_MAX,
   };
   const warnings = [

@@ -1,6 +1,5 @@
 /** How a node divides its memory. The parts of `requests` are in src/net/request/memory.ts. */
 import { getHeapStatistics } from "node:v8";
-import { clientServerLimits } from "../../http/limits.ts";
 import { machineMemoryBytes } from "../process/heap-limit.ts";
 
 const MIB = 1024 * 1024;
@@ -58,7 +57,8 @@ export function memoryAllowances(available = availableBytes()) {
     requests: take(requests, 1 / 3),
     /** The commands of in-flight writes, which are copies of their requests. */
     pendingWrites: take(requests / 4, 1 / 8),
-    connections: take(clientServerLimits.connectionsMax * CONNECTION_BYTES.plain, 1 / 2),
+    /** Enough for as many connections without TLS as src/http/limits.ts allows. */
+    connections: take(300 * MIB, 1 / 2),
     /** The log while a snapshot is written. */
     log: take(bytes / 4, 2 / 3),
     /** Replaced versions that a scheduled backup keeps. It also limits the archive's queue. */
@@ -74,6 +74,5 @@ export function memoryAllowances(available = availableBytes()) {
 
 export function maxClientConnections(hasTls: boolean, bytes = availableBytes()): number {
   const { connections, moreConnections } = memoryAllowances(bytes);
-  const count = (connections + moreConnections) / CONNECTION_BYTES[hasTls ? "tls" : "plain"];
-  return Math.min(Math.floor(count), clientServerLimits.connectionsMax);
+  return Math.floor((connections + moreConnections) / CONNECTION_BYTES[hasTls ? "tls" : "plain"]);
 }
