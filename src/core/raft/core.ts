@@ -406,7 +406,9 @@ export class Core {
   /** Whether the disk lags, and has completed nothing for so long that this node must not lead. */
   diskHangsAt(now: Millis): boolean {
     const stuckMs = Math.min(this.writingMs(now), now - this.persistedAt);
-    return stuckMs >= 2 * this.options.electionMs && this.diskLagsAt(now);
+    // A quorum has saved the leader's term. This node learns of no commit until it has done so too.
+    const lacksTerm = this.leader !== null && !this.termIsDurable;
+    return stuckMs >= 2 * this.options.electionMs && (lacksTerm || this.diskLagsAt(now));
   }
 
   /** The age of the oldest pending disk write, or 0 if there is none. */

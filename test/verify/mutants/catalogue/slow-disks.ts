@@ -12,7 +12,7 @@ export const slowDisks: readonly Mutation[] = [
   {
     id: "E17-equal-disks-hang",
     breaks: "A leader steps down for a slow disk, though no quorum is faster.",
-    edits: [{ file: core, from: " && this.diskLagsAt(now);", to: ";" }],
+    edits: [{ file: core, from: " && (lacksTerm || this.diskLagsAt(now));", to: ";" }],
   },
   {
     id: "E17-any-lag-hangs",
