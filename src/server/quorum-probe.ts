@@ -1,6 +1,6 @@
 /** Checks whether a node without a leader can reach enough voters to elect one. */
 import { isVoter } from "../core/raft/membership.ts";
-import { quorumReached } from "../core/raft/quorum.ts";
+import { isQuorum } from "../core/raft/quorum.ts";
 import type { NodeId } from "../core/raft/types.ts";
 import { asCallError } from "../service/cluster/leader-calls.ts";
 import { PeerCallError } from "../net/peer/peer-link.ts";
@@ -24,7 +24,7 @@ export async function missingForQuorum(parts: Prober, timeoutMs: number): Promis
   const voting = new Set(peers.filter((_, at) => votes[at]));
   const { isRecovering, isRolledBack, diskHangs } = node.status();
   if (!isRecovering && !isRolledBack && !diskHangs) voting.add(self);
-  if (quorumReached(configuration, (id) => (voting.has(id) ? 1 : 0)) > 0) return [];
+  if (isQuorum(configuration, (id) => voting.has(id))) return [];
   return [...peers, self].filter((id) => isVoter(configuration, id) && !voting.has(id));
 }
 

@@ -73,8 +73,8 @@ function lowDiskWarning({ space: { free }, needed }: Headroom): string {
   return (
     `this node's disk or its --disk-quota-bytes is nearly used up: ${mib(free)} MiB are free, ` +
     `and ${mib(needed)} MiB are needed for the log and the next snapshot. Writes that add data ` +
-    "are refused unless a majority has space: delete keys, free space on this disk, or raise " +
-    "that quota"
+    "are refused unless a majority has space: free space on this disk, or raise that quota. " +
+    "Deleting keys helps only until the disk is full"
   );
 }
 

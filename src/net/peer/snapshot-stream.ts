@@ -89,6 +89,7 @@ export class SnapshotStream {
       if (end < snapshot.bytes && !this.#finished) next = this.#read(end);
       const giveUpAt = performance.now() + progressTimeoutMs;
       const reply = await this.#sendUntil(giveUpAt, { offset, data });
+      if (reply?.type === "refused" && reply.reason === "no_space") await this.#waitForSpace();
       if (reply?.type !== "want") return false;
       if (reply.offset <= offset) repeats += 1;
       if (repeats > REPEATS_MAX) return false;
@@ -96,6 +97,13 @@ export class SnapshotStream {
       if (offset !== end && offset < snapshot.bytes) next = this.#read(offset);
     }
     return true;
+  }
+
+  /** Delays the failure, because Raft starts the next transfer at once. */
+  #waitForSpace(): Promise<void> {
+    const { random, progressTimeoutMs } = this.#options;
+    const ms = progressTimeoutMs / ATTEMPTS;
+    return new Backoff({ minMs: ms, maxMs: ms, random }).wait(this.#closing.signal);
   }
 
   /** Resends the chunk until the peer responds. Resolves to null on timeout. */

@@ -42,6 +42,7 @@ export class QuotaManager {
   readonly #capacities = new Map<NodeId, { readonly capacity: Quota; readonly at: Millis }>();
   #term: Term | null = null;
   #termStartedAt = 0 as Millis;
+  #nextTransferAt = 0;
 
   constructor(deps: QuotaManagerDeps) {
     this.#deps = deps;
@@ -105,15 +106,18 @@ export class QuotaManager {
     const isLow = (id: NodeId): boolean => this.#capacities.get(id)?.capacity.isDiskLow === true;
     if (!isQuorum(configuration, (id) => !isLow(id))) return false;
     const isReached = isQuorum(configuration, hasSpace);
-    if (!isLow(self) && (isReached || now - this.#termStartedAt < timeouts.requestMs))
-      return isReached;
+    // The silent members may simply be down, so another leader is tried only now and then.
+    const isEarly = now - this.#termStartedAt < timeouts.requestMs || now < this.#nextTransferAt;
+    if (!isLow(self) && (isReached || isEarly)) return isReached;
     const [target] = (followers ?? [])
       .filter(
         ({ id, keepsUp }) =>
           id !== self && keepsUp && hasSpace(id) && configuration.voters.includes(id),
       )
       .sort((a, b) => b.matchIndex - a.matchIndex);
-    if (target !== undefined) node.transfer(target.id, () => {});
+    if (target === undefined) return isReached;
+    this.#nextTransferAt = now + timeouts.absenceMs;
+    node.transfer(target.id, () => {});
     return isReached;
   }
 

@@ -107,9 +107,9 @@ export class SelfReport {
     const { consistencyCheck } = service;
     if (consistencyCheck.isCorrupt) return QUARANTINED;
     if (isRecovering) return "it is recovering lost data from the other members";
-    if (diskHangs || writingMs >= service.timeouts.silenceMs) return "its disk is not responding";
     const { bytes, isDiskLow } = consistencyCheck.capacity;
     if (isDiskLow) return "its disk is nearly full";
+    if (diskHangs || writingMs >= service.timeouts.silenceMs) return "its disk is not responding";
     const usage = service.storeStatus();
     // Only the member with the smallest capacity, which sets the quota, reports this.
     const isLimit = bytes <= usage.quota.bytes && isQuotaNearlyFull(usage);

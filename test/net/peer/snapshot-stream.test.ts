@@ -4,6 +4,7 @@ import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import type { NodeId } from "../../../src/core/raft/types.ts";
 import type { ChunkReply } from "../../../src/net/peer/call-schemas.ts";
 import type { SnapshotChunk } from "../../../src/core/driver/incoming-snapshot.ts";
+import { Backoff } from "../../../src/net/peer/backoff.ts";
 import { PeerLink } from "../../../src/net/peer/peer-link.ts";
 import { n2 } from "./arbitrary.ts";
 import { until } from "../../support/until.ts";
@@ -182,6 +183,19 @@ describe("a snapshot transfer without progress", () => {
       expect(receiver.chunks).toHaveLength(3);
     },
   );
+
+  test("fails only after a backoff when the receiver has no space", async () => {
+    const backoff = Promise.withResolvers<void>();
+    const wait = vi.spyOn(Backoff.prototype, "wait").mockReturnValue(backoff.promise);
+    onTestFinished(() => wait.mockRestore());
+    const receiver = new Receiver();
+    receiver.before = () => ({ type: "refused", reason: "no_space" });
+    const done = sender((await lab.server({ handlers: receiver })).url).send();
+    await until("the refusal arrives", () => wait.mock.calls.length + done.mock.calls.length > 0);
+    expect(done).not.toHaveBeenCalled();
+    backoff.resolve();
+    expect(await ended(done)).toEqual([[false]]);
+  });
 
   test("fails when the receiver stalls", async () => {
     const hung = await lab.hung();

@@ -103,6 +103,8 @@ describe("low disks", () => {
     expect(fixture.transfers).toEqual([]);
     fixture.now = 5_000;
     fixture.report([ok, low, ok, null, null]);
+    fixture.now += SILENCE_MS - 1;
+    fixture.report([ok, low, ok, null, null]);
     expect(fixture.transfers).toEqual(["n3"]);
   });
 });
