@@ -264,6 +264,10 @@ export class Core {
     return this.durableTerm === this.term;
   }
 
+  get isSavingTermOrVote(): boolean {
+    return this.hardStateChanged || this.writes.some(({ hardState }) => hardState !== null);
+  }
+
   /** Becomes or stays a follower, with no known leader. */
   becomeFollower(term: Term): void {
     if (term > this.term) {

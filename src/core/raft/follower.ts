@@ -138,11 +138,11 @@ export function onTimeoutNow(core: Core, m: MessageOf<"timeoutNow">): void {
 
 /**
  * Reports whether this node would grant a vote now. The response is not binding. A node that is
- * still saving its term refuses, so that a new election cannot overtake a slow one.
+ * still saving its term or vote refuses, so that a new election cannot overtake a slow one.
  */
 export function onPreVote(core: Core, m: MessageOf<"preVote">): void {
   if (m.term === core.term) noteStepDown(core, m.from);
-  const isFree = core.termIsDurable && mayVote(core, false);
+  const isFree = !core.isSavingTermOrVote && mayVote(core, false);
   // A takeover needs no comparison of the logs, because a transfer completes its target's log.
   const supportsTakeover =
     mayVote(core, true) && isStalledBefore(core, { index: m.lastIndex, term: m.lastTerm });

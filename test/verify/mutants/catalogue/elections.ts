@@ -164,7 +164,7 @@ export const elections: readonly Mutation[] = [
     edits: [
       {
         file: follower,
-        from: "core.termIsDurable && mayVote(core, false)",
+        from: "!core.isSavingTermOrVote && mayVote(core, false)",
         to: "core.termIsDurable",
       },
     ],

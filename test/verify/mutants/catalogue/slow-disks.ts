@@ -43,7 +43,7 @@ export const slowDisks: readonly Mutation[] = [
     edits: [
       {
         file: follower,
-        from: "core.termIsDurable && mayVote(core, false)",
+        from: "!core.isSavingTermOrVote && mayVote(core, false)",
         to: "mayVote(core, false)",
       },
     ],
