@@ -56,6 +56,12 @@ export class CommitTimer {
     this.progressAt = time;
   }
 
+  /** A pause of this process is no stall of the leader. */
+  onPause(pausedMs: number, now: Millis): void {
+    if (this.progressAt === null || this.progressAt >= now) return;
+    this.progressAt = Math.min(this.progressAt + pausedMs, now);
+  }
+
   stalledMs(now: Millis): number {
     return now - (this.progressAt ?? now);
   }

@@ -446,6 +446,7 @@ export class Core {
     const latest = Math.max(this.electionAt, this.now + 2 * electionMs);
     this.electionAt = Math.min(this.electionAt + stalled, latest) as Millis;
     for (const write of this.writes) write.at = Math.min(write.at + stalled, this.now) as Millis;
+    this.commitTimer.onPause(stalled, this.now);
     return stalled;
   }
 
