@@ -2,7 +2,7 @@
 import type { Ambiguity } from "../lib/operator-error.ts";
 import { oneLine } from "./output.ts";
 import { withLocalTimes } from "./times.ts";
-import { quote } from "./undo/command-line.ts";
+import { quote } from "../lib/text.ts";
 
 /** Returns lines that can be pasted into a shell. They have no password. */
 export function formatChoices(args: readonly string[], { argument, choices }: Ambiguity): string {

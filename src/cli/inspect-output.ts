@@ -1,16 +1,17 @@
 /** Prints what `quorate inspect` has found in a data directory. */
 import { Buffer } from "node:buffer";
 import { truncate, oneLine, type Output, type Row, decodeUtf8 } from "./output.ts";
+import { isRecovering } from "../core/raft/recovering.ts";
 import { decodeCommand } from "../core/kv/commands/command.ts";
 import { roleOf } from "../service/cluster/cluster-view.ts";
-import type { DirectoryReport } from "../server/bootstrap/inspect.ts";
+import type { Inspection } from "../server/bootstrap/inspect.ts";
 import { byteStringToBytes, MalformedError } from "../lib/bytes.ts";
 import { decodeRecoveryRequest, type Entry } from "../core/raft/entry.ts";
 import { decodeConfiguration } from "../core/raft/membership.ts";
 
 /** Prints tables or JSON, with the entries `from` to `to`. */
 export function printDirectoryReport(
-  { identity, configuration, snapshots, entries, problems }: DirectoryReport,
+  { identity, configuration, snapshots, entries, problems, advice }: Inspection,
   { from, to }: { readonly from: number; readonly to: number },
   output: Output,
 ): void {
@@ -18,8 +19,8 @@ export function printDirectoryReport(
     output.lines(rows.map((row, at) => ({ row, data: { type, ...row, ...more[at] } })));
   };
   if (identity !== null) {
-    const { id, cluster, incarnation, since } = identity;
-    const recovering = since === null;
+    const { id, cluster, incarnation } = identity;
+    const recovering = isRecovering(identity);
     const row = { node: id, cluster, incarnation, recovering: recovering ? "yes" : "no" };
     print("node", [row], [{ recovering }]);
   }
@@ -52,6 +53,7 @@ export function printDirectoryReport(
   for (const problem of problems) {
     output.printUnescaped(output.colourize("red", oneLine(problem)), { type: "problem", problem });
   }
+  if (advice) output.print(advice.text, { type: "advice", ...advice });
 }
 
 /** Formats the content of an entry for a table, such as `put key=a value=1`. */

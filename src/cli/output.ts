@@ -1,4 +1,5 @@
 /** Formats the output of commands: by default, text at a terminal and JSON in a pipe. */
+import { oneLine } from "../lib/text.ts";
 import { Buffer } from "node:buffer";
 import { styleText } from "node:util";
 import type { Entry, NamedKey } from "../client/index.ts";
@@ -150,14 +151,7 @@ export function displayValue(bytes: Uint8Array): string {
   );
 }
 
-/** Escapes control characters, which would move the cursor, or break or reorder the line. */
-export function oneLine(text: string): string {
-  return text.replace(/[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, (control) => {
-    const escaped = JSON.stringify(control).slice(1, -1);
-    if (escaped !== control) return escaped;
-    return `\\u${control.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  });
-}
+export { oneLine };
 
 /** A key with its exact value, for JSON. */
 export function entryToJson(entry: Entry, { keysOnly = false } = {}) {

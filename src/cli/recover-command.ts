@@ -7,7 +7,7 @@ import { integerParser } from "./argument-parsers.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../server/config/config.ts";
 import { runOffline } from "./offline-command.ts";
 import type { Loss, RecoverOptions } from "../server/offline/recover.ts";
-import { quote } from "./undo/command-line.ts";
+import { quote } from "../lib/text.ts";
 
 const NOTES = `
 Use this only if a majority of the nodes is lost permanently; otherwise restart the missing nodes.
@@ -15,7 +15,7 @@ Choose the most up-to-date survivor (see committed in quorate status, or the las
 inspect), and never start the others again: their data belongs to the old cluster.
 
 If the only node of a cluster refuses to start because its data is damaged, this command keeps
-everything before the damage. It lists what it drops, and sets the original files aside.
+every intact entry up to the first lost one. It lists what it drops, and sets the originals aside.
 
 If every node exits with "cannot apply entry N", copy the data directory of one of them, and run
 this command on it with --before-entry N.

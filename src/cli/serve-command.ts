@@ -4,7 +4,6 @@ import { isatty } from "node:tty";
 import { type Command, Option } from "commander";
 import about from "../../package.json" with { type: "json" };
 import { variableWarnings } from "./variables.ts";
-import { DamageError } from "../core/storage/storage-error.ts";
 import { OperatorError } from "../lib/operator-error.ts";
 import { readTextFile } from "../lib/node-text.ts";
 import { ignoredVariableWarnings } from "../server/config/etcd/sources.ts";
@@ -78,10 +77,7 @@ export async function start(
   log.info(`quorate ${about.version} starts${isPretty ? "" : `: ${formatAsFlags(config)}`}`);
   for (const warning of warnings) log.warn(warning);
   const begin = (signal: AbortSignal) => {
-    return serve({ config, log, signal, confirmOpenPorts }).catch(async (error: unknown) => {
-      if (error instanceof DamageError) {
-        error.message += `. ${(await import("./damage-advice.ts")).damageAdvice(config)}`;
-      }
+    return serve({ config, log, signal, confirmOpenPorts }).catch((error: unknown) => {
       if (error instanceof OperatorError) error.message = reword(error.message);
       throw error;
     });

@@ -1,4 +1,4 @@
-/** Validates and sanitizes text received from peers. */
+/** Validates and sanitizes text from peers and users. */
 
 /** The format of cluster ids and incarnations. */
 export const PLAIN_NAME = /^[A-Za-z0-9._-]{1,64}$/;
@@ -10,4 +10,20 @@ export function isPlainName(text: string): boolean {
 /** Truncates the text and replaces all but printable ASCII, so that it is safe to log. */
 export function printable(text: string, charactersMax: number): string {
   return text.replace(/[^\x20-\x7e]/g, "?").slice(0, charactersMax);
+}
+
+/** Escapes control characters, which would move the cursor, or break or reorder the line. */
+export function oneLine(text: string): string {
+  return text.replace(/[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, (control) => {
+    const escaped = JSON.stringify(control).slice(1, -1);
+    if (escaped !== control) return escaped;
+    return `\\u${control.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  });
+}
+
+/** Quotes a word for a shell. Control characters need `$'…'`, because the output escapes them. */
+export function quote(word: string): string {
+  if (/^[\w/.,:@-]+$/.test(word)) return word;
+  if (oneLine(word) === word) return `'${word.replaceAll("'", "'\\''")}'`;
+  return `$'${oneLine(word.replace(/['\\]/g, "\\$&"))}'`;
 }

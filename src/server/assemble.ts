@@ -2,6 +2,7 @@
 import { randomBytes } from "node:crypto";
 import { EventEmitter } from "node:events";
 import { newClusterIds } from "./bootstrap/cluster-ids.ts";
+import { canRebuild } from "./bootstrap/diagnosis/at-start.ts";
 import { newIncarnation, ownPeerUrl } from "./bootstrap/local-identity.ts";
 import { wallClockLogger } from "../service/cluster/wall-clock.ts";
 import { LeaderWatch } from "../service/cluster/leader-watch.ts";
@@ -29,7 +30,7 @@ import { openOrRepair, type RepairResult, type RepairOptions } from "../core/dri
 import type { SnapshotEvent } from "../core/driver/snapshots.ts";
 import type { Log } from "./process/log.ts";
 import { collectGarbage } from "./process/v8-flags.ts";
-import { isJoint, memberOf } from "../core/raft/membership.ts";
+import { memberOf } from "../core/raft/membership.ts";
 import type { RaftStatus } from "../core/raft/status.ts";
 import type { NodeId } from "../core/raft/types.ts";
 import { KvService, type KvServiceDeps } from "../service/kv-service.ts";
@@ -38,7 +39,13 @@ import type { Headroom } from "../core/storage/headroom.ts";
 import { StorageError } from "../core/storage/storage-error.ts";
 import { openAuditLog } from "./audit-log.ts";
 import type { Context } from "./context.ts";
-import { beginRecovery, endRecovery, reportOpenedData, openPeerRegistry } from "./damage.ts";
+import {
+  beginRecovery,
+  endRecovery,
+  recordMembership,
+  reportOpenedData,
+  openPeerRegistry,
+} from "./damage.ts";
 import type { NodeComponents } from "./components.ts";
 import { createPeerTransport, type PeerEvents } from "./peer-transport.ts";
 import { roleChangeMessage, membershipMessage, snapshotMessage } from "./status-messages.ts";
@@ -77,6 +84,7 @@ export async function openNode(
   const { opened, identity, damage } = await open({
     identity: self.identity,
     newIncarnation,
+    canRebuild: (found) => canRebuild(disk, config, found),
     raft: { ...raftOptions(config, self.bootstrap), hasWatchers, pauseMs: followCpuLimit(jobs) },
     random,
     snapshots: snapshotLimits(config),
@@ -94,11 +102,10 @@ export async function openNode(
   });
   self.setIdentity(identity);
   self.start = opened.start;
-  reportOpenedData({ damage, self, opened }, log);
-  const { node } = opened;
-  self.peerUrl = ownPeerUrl(self, node.currentMembers().configuration, config);
+  reportOpenedData({ damage, self, opened, peerRegistry }, config, log);
+  self.peerUrl = ownPeerUrl(self, opened.node.currentMembers().configuration, config);
   const service = new KvService({
-    node,
+    node: opened.node,
     store,
     leaders,
     calls: transport.calls,
@@ -139,20 +146,20 @@ function onConfiguration(parts: NodeComponents, now: CurrentConfiguration, conte
   updatePeers(parts);
   store.guard.contained("a membership request", () => service.members.update());
   context.monitoring.eventLog.onConfiguration(now, leaders.leader);
-  recordVoterCount(parts, now);
+  recordMembership(parts, now);
 }
 
 function onStatus(
   parts: NodeComponents,
   { now, before }: { readonly now: RaftStatus; readonly before: RaftStatus },
-  { log, monitoring }: Context,
+  { config, log, monitoring }: Context,
 ): void {
   const isSame =
     now.role === before.role && now.term === before.term && now.leader === before.leader;
   if (!isSame) log.info(roleChangeMessage(now, before));
   monitoring.eventLog.onChange(now, before);
   parts.leaders.update(now);
-  if (now.isRolledBack && !before.isRolledBack) beginRecovery(parts, log);
+  if (now.isRolledBack && !before.isRolledBack) beginRecovery(parts, config, log);
   if (before.isRecovering && !now.isRecovering) endRecovery(parts, now, log);
   if (now.leader !== null && now.leader !== now.id) void parts.peers.fetchClientUrl(now.leader);
 }
@@ -222,18 +229,6 @@ function serviceOptions(
 function capacityOf(config: Config, headroom: Headroom): () => Quota {
   const bytes = quotaBytes(config);
   return () => ({ bytes, isDiskLow: headroom.isLow });
-}
-
-/** Persists the number of voters, which decides whether the node can recover from data loss. */
-function recordVoterCount(
-  { disk, self }: Pick<NodeComponents, "disk" | "self">,
-  now: CurrentConfiguration,
-): void {
-  const voters = now.configuration.voters.length;
-  // A recovering node may have lost its log, and know only the initial configuration.
-  const isCertain = self.joined && self.since !== null && now.index > 0;
-  const isFinal = now.isCommitted && !isJoint(now.configuration);
-  if (isCertain && isFinal && voters !== self.voters) self.change(disk, { voters });
 }
 
 function updatePeers({ peers, opened: { node } }: NodeComponents): void {

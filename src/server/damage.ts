@@ -1,31 +1,34 @@
 /** Logs damaged or lost data, and starts and ends the node's recovery. */
 import { must } from "../lib/assert.ts";
-import type { KvResult } from "../core/kv/store.ts";
-import { PeerRegistry } from "../core/driver/identity.ts";
-import type { OpenNode } from "../core/driver/open-node.ts";
-import type { RaftStatus } from "../core/raft/status.ts";
+import { type NodeIdentity, PeerRegistry } from "../core/driver/identity.ts";
+import { isRecovering } from "../core/raft/recovering.ts";
+import type { CurrentConfiguration } from "../core/driver/node.ts";
+import { isJoint } from "../core/raft/membership.ts";
+import { hasLostData, type RaftStatus } from "../core/raft/status.ts";
 import type { Disk } from "../core/storage/disk.ts";
 import { DamageError, StorageError } from "../core/storage/storage-error.ts";
 import type { RefusalCode } from "../net/peer/identity.ts";
+import { adviceFor } from "./bootstrap/diagnosis/advice.ts";
+import { decide } from "./bootstrap/diagnosis/decision.ts";
+import type { NodeComponents } from "./components.ts";
+import type { Config } from "./config/config.ts";
+import { withFlagsOf } from "./config/etcd/translate.ts";
 import { failStop } from "./process/lifetime.ts";
 import type { Log } from "./process/log.ts";
-import { type LocalIdentity, newIncarnation } from "./bootstrap/local-identity.ts";
+import { newIncarnation } from "./bootstrap/local-identity.ts";
 
-interface RecoveryParts {
-  readonly disk: Disk;
-  readonly self: LocalIdentity;
-  readonly opened: OpenNode<KvResult>;
-}
+type RecoveryParts = Pick<NodeComponents, "disk" | "self" | "opened" | "peerRegistry">;
 
 type OpenedData = Omit<RecoveryParts, "disk"> & { readonly damage: string | null };
 
 /** Logs what was found in the data directory. Throws StorageError if the node must not run. */
-export function reportOpenedData({ damage, self, opened }: OpenedData, log: Log): void {
-  const problem = unrecoverableError({ self, opened });
+export function reportOpenedData(data: OpenedData, config: Config, log: Log): void {
+  const { damage, self, opened } = data;
+  const problem = unrecoverableError(data, config);
   if (problem !== null) throw problem;
   if (damage !== null)
     log.error(`${damage}; set aside as *.damaged: the data will be recovered from the other nodes`);
-  if (self.since === null) log.warn(RECOVERING_MESSAGE);
+  if (isRecovering(self)) log.warn(RECOVERING_MESSAGE);
   for (const note of opened.notes) log.warn(note);
 }
 
@@ -36,21 +39,19 @@ export const RECOVERING_MESSAGE =
 /**
  * Whether a peer's refusal reveals new data loss: the peer has seen newer data from this member.
  */
-export function revealsDataLoss(
-  code: RefusalCode,
-  { since }: Pick<LocalIdentity, "since">,
-): boolean {
-  return code === "OLDER_COPY" || (code === "NAME_IN_USE" && since !== null);
+export function revealsDataLoss(code: RefusalCode, self: Pick<NodeIdentity, "since">): boolean {
+  return code === "OLDER_COPY" || (code === "NAME_IN_USE" && !isRecovering(self));
 }
 
 /**
  * Starts recovery under a new incarnation after a rollback. The recovering state is persisted
  * before the node continues or exits. Otherwise the next start would assume that no data was lost.
  */
-export function beginRecovery({ disk, self, opened }: RecoveryParts, log: Log): void {
+export function beginRecovery(parts: RecoveryParts, config: Config, log: Log): void {
+  const { disk, self, opened } = parts;
   const incarnation = newIncarnation();
   self.change(disk, { incarnation, since: null }, () => {
-    const problem = unrecoverableError({ self, opened });
+    const problem = unrecoverableError(parts, config);
     if (problem !== null) return failStop(log, problem);
     log.error(
       "the data directory was replaced by an older copy: this node has lost its later votes " +
@@ -62,20 +63,35 @@ export function beginRecovery({ disk, self, opened }: RecoveryParts, log: Log): 
 }
 
 /** Returns an error if this node has lost data that its peers cannot restore, or else null. */
-export function unrecoverableError({
-  self,
-  opened,
-}: Omit<RecoveryParts, "disk">): StorageError | null {
-  const { voters } = opened.node.status().configuration;
-  // Both voter counts must be 2. If they differ, one is stale, and the cluster may have grown.
-  const isOneOfTwo = voters.length === 2 && voters.includes(self.id) && self.voters === 2;
-  if (!self.joined || self.since !== null || !isOneOfTwo) return null;
+export function unrecoverableError(
+  { self, opened, peerRegistry }: Omit<RecoveryParts, "disk" | "self"> & { self: NodeIdentity },
+  config: Config,
+  isQuarantined = false,
+): StorageError | null {
+  const { configuration, index: configuredAt } = opened.node.currentMembers();
+  const { lastIndex: index, lastTerm: term } = opened.raft.core.log;
+  const known = { id: self.id, identity: self, configuration, configuredAt, last: { index, term } };
+  const facts = { ...known, peers: peerRegistry.all, damage: null, isQuarantined };
+  const decision = decide(facts);
+  if (!self.joined || decision.action !== "recover-elsewhere") return null;
+  const advice = withFlagsOf(config, adviceFor(facts, decision, config.dataDir));
   return new StorageError(
-    "the data directory was replaced by an older copy, so this node has lost its later votes " +
-      "and log entries, and with 2 voters it cannot recover them. Restore the newest copy, or " +
-      "make the other node a cluster of one with quorate recover, and join this node to it with " +
-      "an empty --data-dir",
+    "the data directory was replaced by an older copy or an empty one, and the cluster may have " +
+      `no quorum without this node. Put the newest directory back if you have it. ${advice}`,
   );
+}
+
+/** Saves what the decision about a damaged directory needs if the log is lost. */
+export function recordMembership(
+  { disk, self, peerRegistry }: RecoveryParts,
+  { configuration, index, isCommitted }: CurrentConfiguration,
+): void {
+  // A recovering node may have lost its log, and know only the initial configuration.
+  const isCertain = self.joined && !isRecovering(self) && index > 0;
+  if (!isCertain || !isCommitted || isJoint(configuration)) return;
+  const voters = configuration.voters.length;
+  if (voters !== self.voters) self.change(disk, { voters });
+  peerRegistry.forgetRemoved(configuration, index);
 }
 
 /** Marks the identity as recovered, once all received data is durable. */
@@ -87,8 +103,7 @@ export function endRecovery(
   const since = must(now.recoveredIndex, "recovery ended without a recovery entry");
   opened.wal.write(null, () => {
     // The node may have detected another data loss while it waited.
-    const { isRecovering, isRolledBack } = opened.node.status();
-    if (isRecovering || isRolledBack) return;
+    if (hasLostData(opened.node.status())) return;
     self.change(disk, { since }, () => {
       log.info(
         `recovery is complete, up to entry ${since}: this node votes and counts toward a ` +

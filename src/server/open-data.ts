@@ -12,6 +12,7 @@ import { forceNewCluster } from "./offline/force-new-cluster.ts";
 import { LocalIdentity } from "./bootstrap/local-identity.ts";
 import { joinViaPeerPort, type PeerJoinOptions } from "./bootstrap/peer-join.ts";
 import { markJoined } from "../core/driver/identity.ts";
+import { isRecovering } from "../core/raft/recovering.ts";
 import { recoveringIdentity } from "../core/driver/repair.ts";
 import { failStop } from "./process/lifetime.ts";
 import { announceWaiting } from "./process/ready.ts";
@@ -20,7 +21,7 @@ import type { Gate } from "../service/gate.ts";
 import { type NodeDisk, openNodeDisk } from "../core/storage/node-disk.ts";
 import { StorageError } from "../core/storage/storage-error.ts";
 import type { Context } from "./context.ts";
-import { RECOVERING_MESSAGE } from "./damage.ts";
+import { RECOVERING_MESSAGE, unrecoverableError } from "./damage.ts";
 import type { NodeComponents } from "./components.ts";
 import { livenessWindowMs } from "./peer-port.ts";
 import { sendHello } from "./peer-transport.ts";
@@ -120,18 +121,21 @@ export async function confirmFirstStart(
   context: Context,
 ): Promise<void> {
   const { disk, self, opened } = parts;
-  const { log } = context;
-  const hasJoined = self.since !== null && self.since > 0;
+  const { config, log } = context;
+  const hasJoined = (self.since ?? 0) > 0;
   const verdict = hasJoined || isConfirmed ? "new" : await checkWithFounders(parts, context);
   let { identity } = self;
-  if (verdict === "lost" && self.since !== null) {
+  if (verdict === "lost" && !isRecovering(self)) {
     log.error("the data directory is empty, but this node has run before: its data is lost");
     log.warn(RECOVERING_MESSAGE);
     identity = recoveringIdentity(identity, self.incarnation);
     opened.raft.startRecovering(self.incarnation);
   }
+  const joined = { ...identity, joined: true };
+  const problem = unrecoverableError({ ...parts, self: joined }, config);
+  if (problem !== null) throw problem;
   await new Promise<void>((resolve) => markJoined(disk, identity, resolve));
-  self.setIdentity({ ...identity, joined: true });
+  self.setIdentity(joined);
 }
 
 function checkWithFounders(

@@ -8,10 +8,12 @@ import { printable } from "../lib/text.ts";
 import type { Gate } from "../service/gate.ts";
 import { nodeClock } from "../lib/node-clock.ts";
 import { type MemberDigests, DivergenceCheck } from "../service/cluster/divergence.ts";
+import { ROLLBACK_REASON } from "../service/cluster/rollback-detection.ts";
 import { replaceFile } from "../core/storage/disk.ts";
 import type { NodeComponents } from "./components.ts";
 import { withFlagsOf } from "./config/etcd/translate.ts";
 import type { Context } from "./context.ts";
+import { unrecoverableError } from "./damage.ts";
 import type { Log } from "./process/log.ts";
 import { throttled } from "./process/throttle.ts";
 
@@ -41,6 +43,8 @@ export function setUpQuarantine(
     const line = `this node's state differs from the majority's (${what}): ${remedy}`;
     quarantine(target, line);
     log.error(line);
+    const problem = what === ROLLBACK_REASON && unrecoverableError(target.parts, config, true);
+    if (problem) log.error(problem.message);
   };
   if (disk.list().includes(QUARANTINE_FILE)) {
     enter(printable(byteString(disk.read(QUARANTINE_FILE)).trim(), REASON_CHARACTERS_MAX));

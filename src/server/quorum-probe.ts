@@ -1,13 +1,14 @@
 /** Checks whether a node without a leader can reach enough voters to elect one. */
 import { isVoter } from "../core/raft/membership.ts";
 import { isQuorum } from "../core/raft/quorum.ts";
+import { canVote } from "../core/raft/status.ts";
 import type { NodeId } from "../core/raft/types.ts";
 import { asCallError } from "../service/cluster/leader-calls.ts";
 import { PeerCallError } from "../net/peer/peer-link.ts";
 import type { NodeComponents } from "./components.ts";
 import { sendHello } from "./peer-transport.ts";
 
-type Prober = Pick<NodeComponents, "opened" | "transport">;
+type Prober = Pick<NodeComponents, "opened" | "transport" | "service">;
 
 /** Resolves to whether this node has a leader, or reaches enough voters to elect one. */
 export async function canReachQuorum(parts: Prober, timeoutMs: number): Promise<boolean> {
@@ -20,16 +21,19 @@ export async function missingForQuorum(parts: Prober, timeoutMs: number): Promis
   const { node } = parts.opened;
   const { id: self, configuration } = node.status();
   const peers = configuration.members.map(({ id }) => id).filter((id) => id !== self);
-  const votes = await Promise.all(peers.map((peer) => canVote(parts, peer, timeoutMs)));
+  const votes = await Promise.all(peers.map((peer) => peerCanVote(parts, peer, timeoutMs)));
   const voting = new Set(peers.filter((_, at) => votes[at]));
-  const { isRecovering, isRolledBack, diskHangs } = node.status();
-  if (!isRecovering && !isRolledBack && !diskHangs) voting.add(self);
+  if (canVote(node.status(), parts.service.consistencyCheck.isCorrupt)) voting.add(self);
   if (isQuorum(configuration, (id) => voting.has(id))) return [];
   return [...peers, self].filter((id) => isVoter(configuration, id) && !voting.has(id));
 }
 
 /** Whether the peer is up and can vote. The hello call also detects a rollback of this node. */
-async function canVote({ transport }: Prober, peer: NodeId, timeoutMs: number): Promise<boolean> {
+async function peerCanVote(
+  { transport }: Prober,
+  peer: NodeId,
+  timeoutMs: number,
+): Promise<boolean> {
   const reply = await sendHello(transport, peer);
   if (reply === null || reply.fresh) return false;
   const report = await transport.calls.report(peer, null, timeoutMs).catch(asCallError);

@@ -11,9 +11,13 @@
  * - `openPeerPort`, `confirmFirstStart`: peers can identify the node, and check a new directory.
  * - `startServing`: Raft and the background jobs run.
  */
-import { prepareDataDirectory } from "./bootstrap/directory/data-directory.ts";
+import { ReadOnlyNodeDisk } from "../core/storage/node-disk.ts";
+import { DamageError, StorageError } from "../core/storage/storage-error.ts";
+import { damageAdvice } from "./bootstrap/diagnosis/at-start.ts";
+import { nodeDirectoryOf, prepareDataDirectory } from "./bootstrap/directory/data-directory.ts";
 import { listen, reserveAddresses, attachTlsOptions } from "./bootstrap/listen.ts";
 import { ROLLBACK_REASON } from "../service/cluster/rollback-detection.ts";
+import { withFlagsOf } from "./config/etcd/translate.ts";
 import { STOP_NOTICE_MS } from "./config/sizing.ts";
 import type { RunningServer } from "./process/lifetime.ts";
 import type { Log } from "./process/log.ts";
@@ -59,7 +63,17 @@ interface Ports extends ClientPort {
  * Rejects with StorageError or OperatorError if it cannot start, and with AbortError when the
  * signal fires.
  */
-export async function serve(options: ServeOptions): Promise<RunningServer> {
+export function serve(options: ServeOptions): Promise<RunningServer> {
+  const { config } = options;
+  return runStages(options).catch((cause: unknown) => {
+    if (!(cause instanceof DamageError)) throw cause;
+    const disk = new ReadOnlyNodeDisk(nodeDirectoryOf(config.dataDir));
+    const advice = withFlagsOf(config, damageAdvice(disk, config, cause.message));
+    throw new StorageError(`${cause.message}. ${advice}`, { cause });
+  });
+}
+
+async function runStages(options: ServeOptions): Promise<RunningServer> {
   const context = await createContext(options);
   const { config, log } = context;
   const directory = await prepareDataDirectory(context);

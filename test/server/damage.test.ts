@@ -19,6 +19,8 @@ import { openRig } from "../core/storage/fixtures.ts";
 const logged: string[] = [];
 const record = (line: string) => logged.push(line);
 const log = { info: record, error: record, warn: record, fatal: record } as unknown as Log;
+const config = { dataDir: "data" };
+const peerRegistry = { all: null };
 
 beforeEach(() => {
   logged.length = 0;
@@ -43,29 +45,34 @@ function n1(voters: number, names: readonly string[]) {
   };
   const node = {
     status: () => status,
+    currentMembers: () => ({ configuration: bootstrap, index: 0 }),
     enqueue: ({ incarnation }: { incarnation: string }) => recoveries.push(incarnation),
   };
-  const opened = { node, wal: storage.wal } as unknown as OpenNode<KvResult>;
+  const opened = {
+    node,
+    raft: { core: { log: {} } },
+    wal: storage.wal,
+  } as unknown as OpenNode<KvResult>;
   return { disk, scheduler, self, opened, recoveries, status };
 }
 
 test("the recovering state is persisted before recovery starts", () => {
   const { disk, scheduler, self, opened, recoveries } = n1(3, ["n1", "n2", "n3"]);
-  beginRecovery({ disk, self, opened }, log);
+  beginRecovery({ disk, self, opened, peerRegistry }, config, log);
   expect(recoveries).toEqual([]);
   scheduler.settle();
   expect(readIdentity(disk)).toMatchObject({ since: null, incarnation: recoveries[0] });
-  expect(unrecoverableError({ self, opened })).toBe(null);
+  expect(unrecoverableError({ self, opened, peerRegistry }, config)).toBe(null);
 });
 
 test("a rolled-back node in a two-voter cluster exits, and refuses to restart", () => {
   const { disk, scheduler, self, opened, recoveries } = n1(2, ["n1", "n2"]);
-  expect(unrecoverableError({ self, opened })).toBe(null);
-  beginRecovery({ disk, self, opened }, log);
+  expect(unrecoverableError({ self, opened, peerRegistry }, config)).toBe(null);
+  beginRecovery({ disk, self, opened, peerRegistry }, config, log);
   expect(() => scheduler.settle()).toThrow("ended");
-  expect(logged).toEqual([expect.stringMatching(/^the data directory was replaced .* 2 voters/)]);
+  expect(logged).toEqual([expect.stringMatching(/^the data directory was replaced .* --name n2/)]);
   expect(readIdentity(disk)?.since).toBe(null);
-  expect(unrecoverableError({ self, opened })).not.toBe(null);
+  expect(unrecoverableError({ self, opened, peerRegistry }, config)).not.toBe(null);
   expect(recoveries).toEqual([]);
 });
 
@@ -76,7 +83,7 @@ test("a rollback detected while recovery completes keeps the node recovering", (
   opened.wal.write({ number: 1, hardState: null, reset: null, entries: [] }, () => {});
   end();
   status.isRolledBack = true;
-  beginRecovery({ disk, self, opened }, log);
+  beginRecovery({ disk, self, opened, peerRegistry }, config, log);
   scheduler.settle();
   expect(readIdentity(disk)?.since).toBe(null);
   status.isRolledBack = false;
@@ -92,7 +99,7 @@ test("recovery is refused only if both the identity and the log show a two-voter
     { voters: 2, names: ["n2", "n3"] },
   ]) {
     const { disk, scheduler, self, opened, recoveries } = n1(voters, names);
-    beginRecovery({ disk, self, opened }, log);
+    beginRecovery({ disk, self, opened, peerRegistry }, config, log);
     scheduler.settle();
     expect(recoveries).toHaveLength(1);
   }

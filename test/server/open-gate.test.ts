@@ -53,7 +53,12 @@ function start(options = {}) {
   // The clock advances 5 ms per reading, so only one slice fits in each event loop iteration.
   let now = 0;
   const scheduler = new Scheduler({ ...nodeClock, now: () => (now += 5) });
-  const service = { scheduler, whenCaughtUp: (run) => caughtUp.push(run), write: vi.fn() };
+  const service = {
+    scheduler,
+    whenCaughtUp: (run) => caughtUp.push(run),
+    write: vi.fn(),
+    consistencyCheck: { isCorrupt: false },
+  };
   const parts = {
     self: { cluster: "founding", bootstrap: configuration },
     opened: { node, raft: { core }, commit },

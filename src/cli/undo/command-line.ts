@@ -1,6 +1,6 @@
 /** Formats a `quorate undo` command that the user can paste into a shell. */
 import type { Command } from "commander";
-import { oneLine } from "../output.ts";
+import { quote } from "../../lib/text.ts";
 
 /** The keys of an undo, as the user has named them. */
 export interface Selection {
@@ -31,11 +31,4 @@ export function undoCommand(running: Command, selection: Selection, revision: nu
 
 function option(name: string, value: string): string {
   return `--${name}${value.startsWith("-") ? "=" : " "}${quote(value)}`;
-}
-
-/** Control characters need the `$'…'` form, because the output escapes them. */
-export function quote(word: string): string {
-  if (/^[\w/.,:@-]+$/.test(word)) return word;
-  if (oneLine(word) === word) return `'${word.replaceAll("'", "'\\''")}'`;
-  return `$'${oneLine(word.replace(/['\\]/g, "\\$&"))}'`;
 }

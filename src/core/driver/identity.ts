@@ -15,8 +15,9 @@ import {
 } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/crc32c.ts";
 import type { Random } from "../../lib/random.ts";
+import { isRecovering } from "../raft/recovering.ts";
 import { majority } from "../raft/quorum.ts";
-import { decodeConfiguration, encodeConfiguration } from "../raft/membership.ts";
+import { decodeConfiguration, encodeConfiguration, memberOf } from "../raft/membership.ts";
 import { type Configuration, isNodeId, type NodeId } from "../raft/types.ts";
 import { type Disk, type ReadableDisk, replaceFile } from "../storage/disk.ts";
 import { DamageError, StorageError } from "../storage/storage-error.ts";
@@ -37,6 +38,11 @@ export interface NodeIdentity {
   readonly voters: number;
   /** The members when the node first started. Its log may have a newer configuration. */
   readonly bootstrap: Configuration;
+}
+
+/** The incarnation under which the node is recovering, or null if it has lost no data. */
+export function recoveringAs(identity: NodeIdentity): string | null {
+  return isRecovering(identity) ? identity.incarnation : null;
 }
 
 export const IDENTITY_FILE = "identity.json";
@@ -169,7 +175,7 @@ export class PeerRegistry {
   private readonly disk: Disk;
   private readonly known: Map<NodeId, KnownPeer>;
   /** The part of `known` that is on disk. */
-  private readonly durable: Map<NodeId, KnownPeer>;
+  private durable: Map<NodeId, KnownPeer>;
   private writing = false;
   private waiting: { readonly id: NodeId; readonly done: () => void }[] = [];
 
@@ -190,6 +196,20 @@ export class PeerRegistry {
    */
   get(id: NodeId): KnownPeer | null {
     return this.known.get(id) ?? null;
+  }
+
+  /** All saved peers, or null if there are none. */
+  get all(): ReadonlyMap<NodeId, KnownPeer> | null {
+    return this.known.size > 0 ? this.known : null;
+  }
+
+  /** Forgets the peers that were removed before the configuration that is committed at `index`. */
+  forgetRemoved(configuration: Configuration, index: number): void {
+    for (const [id, { since }] of this.known) {
+      if (since >= index || memberOf(configuration, id) !== undefined) continue;
+      this.known.delete(id);
+      this.write();
+    }
   }
 
   /** Returns the saved incarnation of a peer, or null if there is none. */
@@ -238,9 +258,9 @@ export class PeerRegistry {
     const written = new Map([...this.known].sort(([a], [b]) => (a < b ? -1 : 1)));
     writeJson(this.disk, { name: PEERS_FILE, value: Object.fromEntries(written) }, () => {
       this.writing = false;
-      for (const [id, known] of written) this.durable.set(id, known);
+      this.durable = written;
       const isDurable = (id: NodeId) => this.durable.get(id) === this.known.get(id);
-      if (![...this.known.keys()].every(isDurable)) this.write();
+      if (![...this.known.keys(), ...written.keys()].every(isDurable)) this.write();
       const ready = this.waiting.filter(({ id }) => isDurable(id));
       this.waiting = this.waiting.filter(({ id }) => !isDurable(id));
       for (const { done } of ready) done();

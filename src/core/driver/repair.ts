@@ -6,18 +6,19 @@
  * before any damaged file is renamed. After a crash at any point, the next start therefore either
  * finds the damage again or resumes recovery.
  */
-import { majority } from "../raft/quorum.ts";
 import type { Disk } from "../storage/disk.ts";
-import { SECTOR_BYTES } from "../storage/sector.ts";
-import { segmentSequence, setAsideDamagedFiles } from "../storage/segment.ts";
+import { endMarkerOn, requireLog } from "../storage/end-marker.ts";
+import { setAsideDamagedFiles } from "../storage/segment.ts";
 import { DamageError, StorageError } from "../storage/storage-error.ts";
-import { type NodeIdentity, readIdentity, writeIdentity } from "./identity.ts";
+import { type NodeIdentity, recoveringAs, writeIdentity } from "./identity.ts";
 import { type OpenNode, openNode, type OpenNodeOptions } from "./open-node.ts";
 
 export interface RepairOptions<Result> extends Omit<OpenNodeOptions<Result>, "recoveringAs"> {
   readonly identity: NodeIdentity;
   /** Returns a new, unique incarnation. */
   readonly newIncarnation: () => string;
+  /** Whether the other members can restore the data that this damage has cost. */
+  readonly canRebuild: (damage: string) => boolean;
 }
 
 export interface RepairResult<Result> {
@@ -26,11 +27,6 @@ export interface RepairResult<Result> {
   readonly identity: NodeIdentity;
   /** A one-line description of the damage, or null if there was none. */
   readonly damage: string | null;
-}
-
-/** Whether the other voters are a majority without this node: only then can it recover. */
-export function canRecover(voters: number): boolean {
-  return majority(voters) <= voters - 1;
 }
 
 /**
@@ -48,7 +44,7 @@ export function openOrRepair<Result>(
       if (!(opened instanceof StorageError)) return done({ opened, identity, damage });
       // Damage in the files of a fresh log comes from a disk that is still failing.
       if (!(opened instanceof DamageError) || damage !== null) return done(opened);
-      if (!canRecover(identity.voters)) return done(opened);
+      if (!options.canRebuild(opened.message)) return done(opened);
       const { disk } = options;
       const recovering = recoveringIdentity(identity, options.newIncarnation());
       writeIdentity(disk, recovering, () =>
@@ -68,24 +64,18 @@ export function recoveringIdentity(identity: NodeIdentity, incarnation: string):
 }
 
 /**
- * Calls `done` with the data directory's identity, or with null if the directory is new. If the
- * identity file is damaged, the log could belong to any node. All files are then set aside, and the
- * node recovers under the identity `fresh`.
+ * Replaces a damaged identity by `fresh`, as a recovering node. The log and the snapshots could
+ * belong to any node, so they are set aside.
  */
-export function recoverIdentity(
+export function replaceIdentity(
   disk: Disk,
   fresh: NodeIdentity,
-  done: (identity: NodeIdentity | null, damage: string | null) => void,
+  done: (identity: NodeIdentity) => void,
 ): void {
-  try {
-    return done(readIdentity(disk), null);
-  } catch (error) {
-    if (!(error instanceof DamageError)) throw error;
-    const recovering = recoveringIdentity({ ...fresh, since: 0 }, fresh.incarnation);
-    setAsideDamagedFiles(disk, "log and snapshots", () =>
-      writeIdentity(disk, recovering, () => done(recovering, error.message)),
-    );
-  }
+  const recovering = recoveringIdentity(fresh, fresh.incarnation);
+  setAsideDamagedFiles(disk, "log and snapshots", () =>
+    writeIdentity(disk, recovering, () => done(recovering)),
+  );
 }
 
 function tryOpen<Result>(
@@ -93,22 +83,14 @@ function tryOpen<Result>(
   done: (opened: OpenNode<Result> | StorageError) => void,
 ): void {
   const { identity, disk, needsLog } = options;
-  const recoveringAs = identity.since === null ? identity.incarnation : null;
   try {
     // A recovering node needs its log too: it may have completed recovery without recording that
     // yet.
-    if (needsLog) requireLog(disk);
-    openNode({ ...options, recoveringAs }, done);
+    if (needsLog) requireLog(disk, identity.incarnation);
+    const markEnd = endMarkerOn(disk, identity.incarnation);
+    openNode({ ...options, markEnd, recoveringAs: recoveringAs(identity) }, done);
   } catch (error) {
     if (!(error instanceof StorageError)) throw error;
     done(error);
   }
-}
-
-/** A segment that is empty or erased does not count, because it would pass for a new log. */
-export function requireLog(disk: Disk): void {
-  const isWritten = (name: string): boolean =>
-    disk.read(name, { offset: 0, length: SECTOR_BYTES }).some((byte) => byte !== 0);
-  if (disk.list().some((name) => segmentSequence(name) !== null && isWritten(name))) return;
-  throw new DamageError("the log is missing or erased");
 }

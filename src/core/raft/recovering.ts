@@ -13,6 +13,11 @@
 import { decodeRecoveryRequest, type Entry, type RecoveryRequest } from "./entry.ts";
 import type { Index } from "./types.ts";
 
+/** Whether an identity is that of a recovering node. `since` is the index at which it recovered. */
+export function isRecovering({ since }: { readonly since: number | null }): boolean {
+  return since === null;
+}
+
 export class Recovering {
   readonly request: RecoveryRequest;
   /** The index of the entry with this node's request, or null until that entry has arrived. */

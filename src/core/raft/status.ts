@@ -118,3 +118,13 @@ function followersOf({ role, id, log }: Core, now: Millis): readonly FollowerSta
   }));
   return [own, ...others];
 }
+
+/** Whether the node is recovering, or has found a rollback and is about to recover. */
+export function hasLostData({ isRecovering, isRolledBack }: RaftStatus): boolean {
+  return isRecovering || isRolledBack;
+}
+
+/** Whether the node, if it is a voter, can vote and count toward a quorum now. */
+export function canVote(status: RaftStatus, isQuarantined: boolean): boolean {
+  return !hasLostData(status) && !status.diskHangs && !isQuarantined;
+}

@@ -220,6 +220,19 @@ export function readSegmentStart(
   return position && { position, end: head.end };
 }
 
+/** The entries of a damaged batch that precede the damage. Each has a checksum of its own. */
+export function intactEntries(file: Uint8Array, location: UnchainedLocation): Entry[] {
+  const { offset } = location;
+  const head = readHead(file.subarray(offset), location);
+  if (head === null) return [];
+  const sectors = (Math.min(head.end, file.length) - offset) / SECTOR_BYTES;
+  const content = new SectorReader(file, offset).take(sectors * (SECTOR_BYTES - TAG_BYTES));
+  const start = HEADER_BYTES + viewOf(content).getUint32(STATE_LENGTH_AT);
+  const entries: Entry[] = [];
+  catchMalformed(() => void decodeEntries(content.subarray(start), entries));
+  return entries;
+}
+
 function readFrom(file: Uint8Array, location: BatchLocation, isDisposable: boolean): ReadBatch {
   const { offset } = location;
   const header = decodeHeader(file.subarray(offset + TAG_BYTES, offset + HEAD_BYTES), location);
@@ -364,8 +377,7 @@ function decodePosition(reader: ByteReader): Position {
   return { index: asIndex(reader.u64()), term: asTerm(reader.u64()) };
 }
 
-function decodeEntries(source: Uint8Array): Entry[] {
-  const entries: Entry[] = [];
+function decodeEntries(source: Uint8Array, entries: Entry[] = []): Entry[] {
   for (let at = 0; at < source.length; ) {
     const length = entryLength(source, at);
     if (length === null || at + length > source.length) {

@@ -4,7 +4,7 @@
  */
 import type { Index } from "../raft/types.ts";
 import { readSegmentStart } from "./batch.ts";
-import type { Disk } from "./disk.ts";
+import type { ReadableDisk } from "./disk.ts";
 import { isFiller } from "./filler.ts";
 import { SECTOR_BYTES } from "./sector.ts";
 import { type Segment, segmentName } from "./segment.ts";
@@ -19,7 +19,7 @@ export const COVERED_BYTES_MIN = 8 * 1024 * 1024;
  * `sequences` are those of all segments, in order.
  */
 export function coveredSegments(
-  disk: Disk,
+  disk: ReadableDisk,
   sequences: readonly number[],
   index: Index,
 ): readonly Segment[] {
@@ -48,7 +48,7 @@ export function coveredSegments(
  * Returns the size of a segment without trailing filler, because the scrub expects only batches.
  * Filler is left over when a snapshot reset the log and started a new segment.
  */
-function sizeWithoutFiller(disk: Disk, sequence: number): number {
+function sizeWithoutFiller(disk: ReadableDisk, sequence: number): number {
   const name = segmentName(sequence);
   let size = disk.size(name);
   for (let offset = size - SECTOR_BYTES; offset > 0; offset -= SECTOR_BYTES) {

@@ -34,6 +34,8 @@ export interface ReadableDisk {
   list(): readonly string[];
   /** Reads a whole file or a range. The result is shorter if the range extends past the end. */
   read(name: string, range?: Range): Uint8Array;
+  /** Returns the size of a file. Blocks the event loop. */
+  size(name: string): number;
 }
 
 /**
@@ -43,8 +45,6 @@ export interface ReadableDisk {
  * `done` is never called synchronously. `list` and `read` block the event loop.
  */
 export interface Disk extends ReadableDisk {
-  /** Returns the size of a file. Blocks the event loop. */
-  size(name: string): number;
   /** Reads a range. The result is shorter if the range extends past the end of the file. */
   readAt(name: string, range: Range, done: (bytes: Uint8Array) => void): void;
   /**

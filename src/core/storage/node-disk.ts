@@ -104,6 +104,14 @@ export class ReadOnlyNodeDisk implements ReadableDisk {
     }
   }
 
+  size(name: string): number {
+    try {
+      return statSync(join(this.#path, name)).size;
+    } catch (error) {
+      throw new StorageError(`cannot read ${name}: ${describeFsError(error)}`, { cause: error });
+    }
+  }
+
   read(name: string, range?: Range): Uint8Array {
     try {
       const fd = openSync(join(this.#path, name), "r");
@@ -137,14 +145,6 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
     this.#files = new OpenFiles(options.path, fstatSync(this.#directory));
     const check = () => this.#hasFailed(lock.lost(), `continue in ${options.path}`);
     this.#lockTimer = setInterval(check, LOCK_CHECK_INTERVAL_MS).unref();
-  }
-
-  size(name: string): number {
-    try {
-      return statSync(this.#pathOf(name)).size;
-    } catch (error) {
-      throw new StorageError(`cannot read ${name}: ${describeFsError(error)}`, { cause: error });
-    }
   }
 
   readAt(name: string, { offset, length }: Range, done: (bytes: Uint8Array) => void): void {

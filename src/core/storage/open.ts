@@ -17,7 +17,7 @@ import {
 import type { SavedState } from "../raft/options.ts";
 import type { CommitRecord } from "./commit-record.ts";
 import { coveredSegments } from "./covered-segments.ts";
-import type { Disk, OnDurable } from "./disk.ts";
+import type { Disk, OnDurable, ReadableDisk } from "./disk.ts";
 import type { ReadSegments } from "./read-ahead.ts";
 import { type RecoveredLog, recoverLog } from "./recovery.ts";
 import { segmentName, segmentSequence } from "./segment.ts";
@@ -46,7 +46,7 @@ const TEMPORARY = /\.tmp$|^incoming-/;
  */
 export const COVERED_ENTRIES_MAX = 50_000;
 
-export interface OpenStorageOptions extends WalOptions {
+interface ReadOptions {
   /**
    * The new incarnation if the node is recovering, and otherwise null. A recovering node has no
    * votes or acknowledged entries to lose.
@@ -60,14 +60,19 @@ export interface OpenStorageOptions extends WalOptions {
   readonly readSegments?: ReadSegments;
 }
 
+interface ReadStorage extends Pick<OpenStorage, "saved" | "snapshotName"> {
+  readonly log: RecoveredLog;
+  readonly found: FoundSnapshots;
+  /** Whether the snapshot replaces the log. */
+  readonly isReplaced: boolean;
+}
+
 /**
  * Throws DamageError if data is missing or damaged that may have been acknowledged, and
- * StorageError if the directory is of a newer version. If a crash interrupts it, it can run again.
+ * StorageError if the directory is of a newer version.
  */
-export function openStorage(disk: Disk, options: OpenStorageOptions): OpenStorage {
-  const { segmentBytesMax, allowsFiller = () => false, recoveringAs = null } = options;
-  const walOptions = { segmentBytesMax, allowsFiller };
-  const names = disk.list();
+export function readStorage(disk: ReadableDisk, options: ReadOptions): ReadStorage {
+  const { recoveringAs = null } = options;
   const found = newestSnapshot(disk, options.checked);
   const { newest } = found;
   const log = readLog(disk, newest?.meta.index ?? ZERO_POSITION.index, options.readSegments);
@@ -83,8 +88,17 @@ export function openStorage(disk: Disk, options: OpenStorageOptions): OpenStorag
   const base = isReplaced ? { index: snapshot.index, term: snapshot.term } : log.base;
   const entries = isReplaced ? [] : log.entries;
   const hardState = withSnapshotTerm(log.hardState, snapshot);
-  const snapshots = new SnapshotStore(disk, newest, found.older);
-  const wal = new Wal(disk, walOptions, {
+  const saved = { hardState, snapshot, base, entries, recoveringAs };
+  return { saved, snapshotName: newest?.name ?? null, log, found, isReplaced };
+}
+
+/** Throws as `readStorage` does. If a crash interrupts it, it can run again. */
+export function openStorage(disk: Disk, options: ReadOptions & WalOptions): OpenStorage {
+  const names = disk.list();
+  const { saved, snapshotName, log, found, isReplaced } = readStorage(disk, options);
+  const { hardState, base, recoveringAs } = saved;
+  const snapshots = new SnapshotStore(disk, found.newest, found.older);
+  const wal = new Wal(disk, options, {
     hardState,
     end: log.entries.at(-1) ?? log.base,
     reset: isReplaced ? base : null,
@@ -98,9 +112,9 @@ export function openStorage(disk: Disk, options: OpenStorageOptions): OpenStorag
     },
   });
   return {
-    saved: { hardState, snapshot, base, entries, recoveringAs },
+    saved,
     commit: recoveringAs === null ? log.commit : null,
-    snapshotName: newest?.name ?? null,
+    snapshotName,
     wal,
     snapshots,
     notes: repairNotes(log, found, isReplaced),
@@ -108,7 +122,7 @@ export function openStorage(disk: Disk, options: OpenStorageOptions): OpenStorag
 }
 
 /** Reads the log, without the segments that the snapshot of `index` makes unnecessary. */
-function readLog(disk: Disk, index: Index, ahead: ReadSegments = new Map()): RecoveredLog {
+function readLog(disk: ReadableDisk, index: Index, ahead: ReadSegments = new Map()): RecoveredLog {
   const sequences = disk.list().flatMap((name) => segmentSequence(name) ?? []);
   const covered = coveredSegments(disk, sequences, index);
   const first = (covered.at(-1)?.sequence ?? -1) + 1;

@@ -2,10 +2,10 @@
 import type { Entry } from "../raft/entry.ts";
 import type { SavedState } from "../raft/options.ts";
 import { asTerm, type Position, ZERO_POSITION } from "../raft/types.ts";
-import { type Batch, readBatch } from "./batch.ts";
+import { type Batch, intactEntries, readBatch } from "./batch.ts";
 import type { ReadableDisk } from "./disk.ts";
 import { SECTOR_BYTES } from "./sector.ts";
-import { segmentName, segmentSequence } from "./segment.ts";
+import { segmentSequence } from "./segment.ts";
 import { newestSnapshot, snapshotPosition } from "./snapshot-files.ts";
 import { StorageError } from "./storage-error.ts";
 
@@ -20,38 +20,58 @@ export interface Salvaged {
   readonly reached: number;
 }
 
+interface SalvageOptions {
+  /** Follows the name of each segment. */
+  readonly suffix: "" | ".damaged";
+  /** Whether no lost batch can have replaced these entries, given the last saved commit index. */
+  readonly isFinal: (kept: SavedState, committed: number) => boolean;
+}
+
 /** Throws StorageError if a file is of a newer version, or if the disk fails. */
-export function salvage(disk: ReadableDisk): Salvaged {
+export function salvage(disk: ReadableDisk, { suffix, isFinal }: SalvageOptions): Salvaged {
   const { newest, damaged } = newestSnapshot(disk);
   const snapshot = newest?.meta ?? null;
   const base = snapshot === null ? ZERO_POSITION : { index: snapshot.index, term: snapshot.term };
   const entries: Entry[] = [];
   const stranded: Entry[] = [];
-  let { index: end, term } = base;
-  /** Whether the next entry on disk continues the snapshot and `entries`. */
-  let isJoined = true;
-  const restartAt = (position: Position): void => {
-    if (position.index <= base.index) entries.length = stranded.length = 0;
-    isJoined = position.index === base.index && position.term === base.term;
+  const hardState = { term: base.term, vote: null };
+  const saved = { hardState, snapshot, base, entries, recoveringAs: null };
+  let [end, committed] = [base.index, 0];
+  /** Whether the next entry on disk continues `saved`. Null if a gap leaves that open. */
+  let isJoined = null as boolean | null;
+  const termAt = (index: number) =>
+    index === base.index ? base.term : entries[index - base.index - 1]?.term;
+  const restartAt = ({ index, term }: Position): void => {
+    if (index <= base.index) entries.length = stranded.length = 0;
+    isJoined = termAt(index) === term;
   };
-  for (const { batch, followsGap } of intactBatches(disk)) {
-    // A gap does no harm if the snapshot covers it.
-    if (followsGap) isJoined = entries.length === 0;
-    term = batch.hardState?.term ?? term;
-    if (batch.reset !== null) restartAt(batch.reset);
+  const continues = ({ index, term, kind }: Entry): boolean => {
+    const before = termAt(index - 1);
+    if (before === undefined || term < before) return false;
+    if (isJoined !== null) return isJoined;
+    if (termAt(index) === term) return false;
+    // The snapshot is final, and a leader never replaces its own entries. A no-op begins each term.
+    if (index === base.index + 1 || term === before) return true;
+    return kind === "noop" && isFinal(saved, committed);
+  };
+  for (const batch of readableBatches(disk, suffix)) {
+    if (batch.followsGap) isJoined = null;
+    if (batch.position) isJoined = termAt(batch.position.index) === batch.position.term;
+    if (batch.reset) restartAt(batch.reset);
     for (const entry of batch.entries) {
-      const place = entry.index - base.index - 1;
-      if (place < 0) restartAt(entry);
-      else if (isJoined && place <= entries.length && entry.term >= base.term) {
-        entries.splice(place, Infinity, entry);
-      } else stranded.push(entry);
+      isJoined = continues(entry);
+      if (entry.index <= base.index) restartAt(entry);
+      else if (isJoined) entries.splice(entry.index - base.index - 1, Infinity, entry);
+      else stranded.push(entry);
     }
+    if (isJoined) committed = batch.commit?.index ?? committed;
+    hardState.term = batch.hardState?.term ?? hardState.term;
     end = (batch.entries.at(-1) ?? batch.reset ?? batch.position)?.index ?? end;
   }
-  const hardState = { term: asTerm(Math.max(term, (entries.at(-1) ?? base).term)), vote: null };
+  hardState.term = asTerm(Math.max(hardState.term, (entries.at(-1) ?? base).term));
   const damagedSnapshots = damaged.map(({ name }) => name);
   return {
-    saved: { hardState, snapshot, base, entries, recoveringAs: null },
+    saved,
     snapshotName: newest?.name ?? null,
     damagedSnapshots,
     stranded,
@@ -59,20 +79,27 @@ export function salvage(disk: ReadableDisk): Salvaged {
   };
 }
 
+type ReadableBatch = Partial<Batch> & Pick<Batch, "entries"> & { readonly followsGap: boolean };
+
 /** A batch names its own location, so the next one can be found after any damage. */
-function* intactBatches(disk: ReadableDisk): Generator<{ batch: Batch; followsGap: boolean }> {
+function* readableBatches(disk: ReadableDisk, suffix: string): Generator<ReadableBatch> {
   let chain: number | null = null;
-  for (const segment of disk.list().flatMap((name) => segmentSequence(name) ?? [])) {
-    const file = disk.read(segmentName(segment));
+  for (const name of disk.list().filter((each) => each.endsWith(suffix))) {
+    const segment = segmentSequence(name.replace(suffix, ""));
+    if (segment === null) continue;
+    const file = disk.read(name);
     const bytes = file.subarray(0, file.length - (file.length % SECTOR_BYTES));
     for (let offset = 0; offset < bytes.length; ) {
       const read = readBatch(bytes, { segment, offset, chain });
-      if (read.kind === "newer") throw new StorageError(`${segmentName(segment)}: ${read.what}`);
+      if (read.kind === "newer") throw new StorageError(`${name}: ${read.what}`);
       if (read.kind === "filler") break;
       if (read.kind === "whole") {
-        yield { batch: read.batch, followsGap: chain === null };
+        yield { ...read.batch, followsGap: chain === null };
         [chain, offset] = [read.checksum, read.end];
-      } else if (chain === null) offset += SECTOR_BYTES;
+      } else if (chain === null) {
+        yield { entries: intactEntries(bytes, { segment, offset, chain }), followsGap: true };
+        offset += SECTOR_BYTES;
+      }
       // The batch may be intact, and only its predecessor missing.
       else chain = null;
     }

@@ -12,6 +12,7 @@ import { asIndex, type HardState, type Index, type Position } from "../raft/type
 import { type Batch, encodeBatch } from "./batch.ts";
 import { type CommitRecord, commitRecordAfter } from "./commit-record.ts";
 import type { Disk, OnDurable } from "./disk.ts";
+import type { MarkEnd } from "./end-marker.ts";
 import { encodeFiller, FILLER_BYTES } from "./filler.ts";
 import { SECTOR_BYTES } from "./sector.ts";
 import { type Segment, segmentName } from "./segment.ts";
@@ -39,6 +40,8 @@ export interface WalOptions {
    * read that format, so this must return false while a downgrade is possible. Defaults to false.
    */
   readonly allowsFiller?: () => boolean;
+  /** Runs after the first batch of a segment and after the final one, before they are confirmed. */
+  readonly markEnd?: MarkEnd;
 }
 
 export interface WalCounters {
@@ -236,7 +239,7 @@ export class Wal {
       lastIndex: maxIndex(before?.lastIndex ?? asIndex(0), content.entries),
     };
     this.current = written;
-    this.disk.writeAt(segmentName(sequence), { offset: location.offset, bytes }, () => {
+    const finish = (): void => {
       this.batches++;
       this.bytesWritten += bytes.length;
       this.keep(written, content.reset !== null);
@@ -245,7 +248,10 @@ export class Wal {
       this.batchesUntilFiller = Math.max(this.batchesUntilFiller - 1, batchesMin);
       if (allowsFiller && this.batchesUntilFiller === 0) this.fill(written, () => this.flush());
       else this.flush();
-    });
+    };
+    const markEnd = begins || commit?.isFinal ? this.options.markEnd : undefined;
+    const onWritten = markEnd ? () => markEnd(written, finish) : finish;
+    this.disk.writeAt(segmentName(sequence), { offset: location.offset, bytes }, onWritten);
   }
 
   /** Writes filler after the last batch, unless unused filler remains or the segment is full. */

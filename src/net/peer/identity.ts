@@ -6,6 +6,7 @@
 import { hash } from "node:crypto";
 import { isPeerUrl, PEER_URL_CHARS_MAX } from "../../lib/node-url.ts";
 import { isPlainName, printable } from "../../lib/text.ts";
+import { isRecovering } from "../../core/raft/recovering.ts";
 import { isNodeId, type NodeId } from "../../core/raft/types.ts";
 import { FORMAT_HEADER, parseFormatHeader, PROTOCOL_VERSION } from "./protocol.ts";
 
@@ -114,7 +115,7 @@ export function identityHeaders(
     "quorate-from": self.id,
     "quorate-to": to,
     "quorate-incarnation": self.incarnation,
-    "quorate-since": self.since === null ? RECOVERING : String(self.since),
+    "quorate-since": isRecovering(self) ? RECOVERING : String(self.since),
     "quorate-start": String(self.start),
     "quorate-peer-url": self.peerUrl,
   };

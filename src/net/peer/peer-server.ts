@@ -4,6 +4,7 @@
  */
 import type { Socket } from "node:net";
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
+import { isRecovering } from "../../core/raft/recovering.ts";
 import { assert, must } from "../../lib/assert.ts";
 import { MalformedError } from "../../lib/bytes.ts";
 import { nodeClock } from "../../lib/node-clock.ts";
@@ -251,8 +252,10 @@ function admitAnybody({ raw: { socket }, headers }: FastifyRequest): Sender | Re
  * explains the rejection. The exceptions are a removed node, which must not start again, and a
  * rolled-back node, which must not vote unless it is recovering.
  */
-function isFinal({ code }: Refusal, { since }: Sender): boolean {
-  return code === "REMOVED" || code === "OLDER_COPY" || (code === "NAME_IN_USE" && since !== null);
+function isFinal({ code }: Refusal, sender: Sender): boolean {
+  return (
+    code === "REMOVED" || code === "OLDER_COPY" || (code === "NAME_IN_USE" && !isRecovering(sender))
+  );
 }
 
 function addCalls(app: FastifyInstance, deps: PeerRequestDeps): void {

@@ -1,7 +1,6 @@
 /** Asks the other founders whether a node with a new data directory may start. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type HelloResponse, mayStart, type NodeIdentity } from "../../core/driver/identity.ts";
-import { canRecover } from "../../core/driver/repair.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import { StorageError } from "../../core/storage/storage-error.ts";
 
@@ -26,8 +25,7 @@ interface PeerHello extends HelloResponse {
 /**
  * Asks the other voters whether a node with a new data directory may start. Resolves to `new` on a
  * real first start, and to `lost` if the node had another directory and must recover. Rejects with
- * StorageError if the other directory is in use or the cluster is too small for recovery, and with
- * AbortError when the signal fires.
+ * StorageError if the other directory is in use, and with AbortError when the signal fires.
  */
 export async function checkFirstStart(
   check: FirstStartCheck,
@@ -48,7 +46,6 @@ export async function checkFirstStart(
     const decision = mayStart(voters, responses);
     if (decision === "yes") return "new";
     if (decision === "lost") {
-      if (!canRecover(voters.length)) throw unrecoverableError(id);
       const silent = [...responses.values()].map(({ silentMs }) => silentMs ?? inUseMs);
       if (Math.min(...silent) >= inUseMs) return "lost";
       knownAt ??= performance.now();
@@ -73,13 +70,5 @@ function nameInUseError(id: NodeId): StorageError {
   return new StorageError(
     `${id} is already running with another data directory: choose another --name, or stop the ` +
       "other node",
-  );
-}
-
-function unrecoverableError(id: NodeId): StorageError {
-  return new StorageError(
-    `the cluster knows ${id} with another data directory. If that directory is lost, so are ` +
-      "its votes and log entries, and this cluster is too small to recover them: start with that " +
-      "directory, or run quorate recover on another node to make it a cluster of one",
   );
 }

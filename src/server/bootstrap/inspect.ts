@@ -3,27 +3,23 @@ import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { SnapshotReader } from "../../core/kv/snapshot/reader.ts";
 import { must } from "../../lib/assert.ts";
-import { MalformedError, NewerFormatError } from "../../lib/bytes.ts";
-import { QUARANTINE_FILE, type NodeIdentity, readIdentity } from "../../core/driver/identity.ts";
+import { catchMalformed, NewerFormatError } from "../../lib/bytes.ts";
 import type { Entry } from "../../core/raft/entry.ts";
-import { decodeConfiguration } from "../../core/raft/membership.ts";
-import type { Configuration } from "../../core/raft/types.ts";
 import type { ReadableDisk } from "../../core/storage/disk.ts";
 import { ReadOnlyNodeDisk } from "../../core/storage/node-disk.ts";
-import {
-  type LogProblem,
-  type RecoveredLog,
-  recoverLog,
-  type SegmentFile,
-} from "../../core/storage/recovery.ts";
+import { recoverLog } from "../../core/storage/recovery.ts";
 import { segmentSequence } from "../../core/storage/segment.ts";
 import {
   type SnapshotFile,
-  snapshotPosition,
+  snapshotNames,
   verifySnapshot,
 } from "../../core/storage/snapshot-files.ts";
-import { DamageError, StorageError } from "../../core/storage/storage-error.ts";
+import { StorageError } from "../../core/storage/storage-error.ts";
+import { adviceFor } from "./diagnosis/advice.ts";
+import { type Action, decide, type NodeFacts } from "./diagnosis/decision.ts";
+import { readDirectory } from "./diagnosis/report.ts";
 import { nodeDirectoryOf } from "./directory/data-directory.ts";
+import { classifyNodeFiles, hasRunIn } from "./directory/file-names.ts";
 
 /** A snapshot file without damage, and the revisions that it covers. */
 interface InspectedSnapshot extends SnapshotFile {
@@ -31,26 +27,22 @@ interface InspectedSnapshot extends SnapshotFile {
   readonly compactRevision: number;
 }
 
-export interface DirectoryReport {
-  /** Null if the identity file is missing or damaged. */
-  readonly identity: NodeIdentity | null;
-  /**
-   * The newest configuration in the log, committed or not, or else in a snapshot or the identity.
-   */
-  readonly configuration: Configuration | null;
+export interface Inspection extends Pick<NodeFacts, "identity" | "configuration"> {
   /** The intact snapshots, oldest first. */
   readonly snapshots: readonly InspectedSnapshot[];
-  /** The log entries before any damage. */
+  /** The log, up to the last entry that `recover` would keep. */
   readonly entries: readonly Entry[];
   /** One line for each damaged file. */
   readonly problems: readonly string[];
+  /** What to do if the node cannot start as it is. */
+  readonly advice?: { readonly action: Action; readonly text: string } | null;
 }
 
 /** The number of attempts, because a running node may delete a file before it is read. */
 const READS_MAX = 5;
 
 /** Throws StorageError if the directory has no data of a node, or data of a newer version. */
-export function inspect(path: string): DirectoryReport {
+export function inspect(path: string): Inspection {
   checkIsDirectory(path);
   for (let read = 1; ; read++) {
     try {
@@ -68,60 +60,53 @@ export function checkIsDirectory(path: string): void {
   if (!stats.isDirectory()) throw new StorageError(`${path} is a file, not a data directory`);
 }
 
-export function inspectDisk(disk: ReadableDisk, path: string): DirectoryReport {
+/**
+ * A running node overwrites filler during a read, which can look like damage. Real damage stays at
+ * one place, so the directory is read until the same problems appear twice.
+ */
+export function inspectDisk(disk: ReadableDisk, path: string): Inspection {
+  let found = inspectOnce(disk, path);
+  for (let read = 1; found.problems.length > 0 && read < READS_MAX; read++) {
+    const { problems } = found;
+    found = inspectOnce(disk, path);
+    if (found.problems.join() === problems.join()) break;
+  }
+  return found;
+}
+
+/** Adds what a start does not need to the report: older snapshots, and the log that they cover. */
+function inspectOnce(disk: ReadableDisk, path: string): Inspection {
   const names = disk.list();
+  if (classifyNodeFiles(names) === "none" && !hasRunIn(names)) {
+    throw new StorageError(`${path} is not a node's data directory${etcdHintFor(path)}`);
+  }
+  const report = readDirectory(disk);
+  const { identity, configuration, damage, saved } = report;
   const problems: string[] = [];
-  const reading = <T>(name: string, read: () => T): T | null => {
-    try {
-      return read();
-    } catch (error) {
-      if (error instanceof NewerFormatError) throw new StorageError(`${name}: ${error.message}`);
-      if (!(error instanceof MalformedError || error instanceof DamageError)) throw error;
-      problems.push(error instanceof DamageError ? error.message : `${name}: ${error.message}`);
-      return null;
-    }
-  };
-  const identity = reading("identity", () => readIdentity(disk));
-  const snapshots = names
-    .filter((name) => snapshotPosition(name) !== null)
-    .flatMap((name) => reading(name, () => inspectSnapshot(disk, name)) ?? []);
+  const snapshots: InspectedSnapshot[] = [];
+  for (const name of snapshotNames(disk).toReversed()) {
+    const error = catchMalformed(() => void snapshots.push(inspectSnapshot(disk, name)));
+    if (error instanceof NewerFormatError) throw new StorageError(`${name}: ${error.message}`);
+    if (error !== null) problems.push(`${name}: ${error.message}`);
+  }
   const files = names.flatMap((name) => {
     const sequence = segmentSequence(name);
     return sequence === null ? [] : [{ sequence, read: () => disk.read(name) }];
   });
-  const log = readChangingLog(files);
-  if (log.kind === "problem") {
-    if (log.isNewer) throw new StorageError(log.line);
-    problems.push(log.line);
+  const log = recoverLog(files);
+  if (log.kind === "problem") problems.push(log.line);
+  if (damage !== null && !problems.some((line) => damage.endsWith(line))) problems.unshift(damage);
+  for (const name of names.filter((each) => each.endsWith(".damaged"))) {
+    problems.push(`${name} is damaged and no longer used`);
   }
-  for (const name of names) {
-    if (name.endsWith(".damaged")) problems.push(`${name} is damaged and no longer used`);
-    if (name === QUARANTINE_FILE) problems.push("the node is quarantined: its state diverged");
-  }
-  if (identity === null && problems.length === 0) {
-    throw new StorageError(`${path} is not a node's data directory${etcdHintFor(path)}`);
-  }
-  const entries = [...log.entries];
-  const last = entries.findLast(({ kind }) => kind === "config");
-  const configuration =
-    last === undefined
-      ? (snapshots.at(-1)?.meta.configuration ?? identity?.bootstrap ?? null)
-      : decodeConfiguration(last.data);
-  return { identity, configuration, snapshots, entries, problems };
-}
-
-/**
- * A running node overwrites filler during a read, which can look like damage. Real damage stays at
- * one place, so the log is read until the same problem appears twice.
- */
-function readChangingLog(files: readonly SegmentFile[]): RecoveredLog | LogProblem {
-  let log = recoverLog(files);
-  for (let read = 1; log.kind === "problem" && read < READS_MAX; read++) {
-    const { line } = log;
-    log = recoverLog(files);
-    if (log.kind === "problem" && log.line === line) break;
-  }
-  return log;
+  if (report.isQuarantined) problems.push("the node is quarantined: its state diverged");
+  // If nothing is usable, the entries that are still readable are shown instead.
+  const usable = report.last.index === 0 ? report.stranded : saved.entries;
+  const entries = [...[...log.entries].filter(({ index }) => index <= saved.base.index), ...usable];
+  const decision = decide(report);
+  const { action } = decision;
+  const advice = action === "start" ? null : { action, text: adviceFor(report, decision, path) };
+  return { identity, configuration, snapshots, entries, problems, advice };
 }
 
 /** Recognizes etcd's data directory, and its `member` directory. */

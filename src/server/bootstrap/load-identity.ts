@@ -8,16 +8,22 @@ import {
 import { truncatedProfile } from "../../core/raft/profile.ts";
 import { peerUrlsOf } from "../../core/raft/change.ts";
 import type { Config } from "../config/config.ts";
-import { IDENTITY_FILE, type NodeIdentity, writeIdentity } from "../../core/driver/identity.ts";
-import { canRecover, recoverIdentity } from "../../core/driver/repair.ts";
+import {
+  IDENTITY_FILE,
+  type NodeIdentity,
+  readIdentity,
+  writeIdentity,
+} from "../../core/driver/identity.ts";
+import { replaceIdentity } from "../../core/driver/repair.ts";
 import { initialConfiguration, memberOf, MEMBERS_MAX } from "../../core/raft/membership.ts";
 import type { Member, NodeId } from "../../core/raft/types.ts";
 import type { Disk } from "../../core/storage/disk.ts";
-import { StorageError } from "../../core/storage/storage-error.ts";
+import { DamageError, StorageError } from "../../core/storage/storage-error.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import { clusterIdOf, ETCD_DEFAULT_TOKEN, saltWithClusterToken } from "./cluster-ids.ts";
-import { isLogOrSnapshot } from "./directory/file-names.ts";
-import { inspectDisk } from "./inspect.ts";
+import { hasRunIn, isLogOrSnapshot } from "./directory/file-names.ts";
+import { canRebuild } from "./diagnosis/at-start.ts";
+import { readDirectory } from "./diagnosis/report.ts";
 import {
   type JoinRequestOptions,
   incarnationOf,
@@ -27,7 +33,6 @@ import {
 } from "./join.ts";
 import type { Log } from "../process/log.ts";
 import { profileOf, newIncarnation } from "./local-identity.ts";
-import { survivorIn } from "./survivor.ts";
 
 /**
  * Reads the identity from the data directory. For a new directory, creates a founder's identity or
@@ -51,9 +56,7 @@ export async function loadOrCreateIdentity(
     saltWithClusterToken(config),
   );
   const founders = shouldJoin(config) ? 1 : (initialCluster?.size ?? 1);
-  const { identity: found, damage } = await readOrRecover(disk, fresh, config);
-  if (damage !== null)
-    log.error(`${damage}; set aside as *.damaged, together with the node's old log`);
+  const found = await readOrReplace(disk, fresh, { config, log });
   if (found !== null && !(shouldJoin(config) && isUnusedFounder(found, disk))) {
     const identity = identityMatchesSettings(found, config)
       ? found
@@ -113,7 +116,7 @@ export function initialMemberIdentity(
  */
 async function rename(disk: Disk, found: NodeIdentity, config: Config): Promise<NodeIdentity> {
   const { name, dataDir, peerUrl, allowsRename } = config;
-  const members = allowsRename ? (inspectDisk(disk, dataDir).configuration?.members ?? []) : [];
+  const members = allowsRename ? (readDirectory(disk).configuration?.members ?? []) : [];
   const own = members.find(({ id }) => id === found.id);
   if (own === undefined || (members.length > 1 && !peerUrlsOf(own).includes(peerUrl))) {
     throw new StorageError(
@@ -159,7 +162,7 @@ export type IdentitySettings = Pick<Config, "name"> &
  * so that a copy of its directory cannot impersonate it.
  */
 export function identityMatchesSettings(
-  { id, bootstrap }: NodeIdentity,
+  { id, bootstrap }: Pick<NodeIdentity, "id" | "bootstrap">,
   config: IdentitySettings,
 ): boolean {
   const { name, etcdName, allowsRename = false, peerUrl = "" } = config;
@@ -193,25 +196,20 @@ export function matchesInitialMembers(
   );
 }
 
-interface IdentityReadResult {
-  readonly identity: NodeIdentity | null;
-  readonly damage: string | null;
-}
-
-function readOrRecover(
+/** Resolves to null for a new directory. Rejects with DamageError if an operator must act. */
+async function readOrReplace(
   disk: Disk,
   fresh: NodeIdentity,
-  config: Config,
-): Promise<IdentityReadResult> {
-  const { identity: found, damage: error } = survivorIn(disk, config);
-  if (error === null) return Promise.resolve({ identity: found, damage: null });
-  // Only a founder can recreate its identity from its settings. Its cluster may have shrunk since.
-  const voters = shouldJoin(config) ? 1 : Math.min(fresh.voters, found.voters);
-  const isDamaged = disk.list().includes(IDENTITY_FILE);
-  if (isDamaged && !canRecover(voters)) return Promise.reject(error);
-  // A node that had peers must not found an empty cluster beside them.
-  if (!shouldJoin(config) && fresh.voters === 1 && found.voters > 1) return Promise.reject(error);
-  return new Promise((resolve) => {
-    recoverIdentity(disk, fresh, (identity, damage) => resolve({ identity, damage }));
-  });
+  { config, log }: { readonly config: Config; readonly log: Log },
+): Promise<NodeIdentity | null> {
+  try {
+    const found = readIdentity(disk);
+    if (found === null && hasRunIn(disk.list()))
+      throw new DamageError(`${IDENTITY_FILE} is missing`);
+    return found;
+  } catch (error) {
+    if (!(error instanceof DamageError && canRebuild(disk, config, error.message))) throw error;
+    log.error(`${error.message}; set aside as *.damaged, together with the node's old log`);
+    return new Promise((resolve) => replaceIdentity(disk, fresh, resolve));
+  }
 }

@@ -1,4 +1,5 @@
 /** Tells a founder without data whether it is a member of this node's cluster. */
+import { isRecovering } from "../../core/raft/recovering.ts";
 import { peerUrlsOf } from "../../core/raft/change.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import type { OriginReply } from "../../net/peer/call-schemas.ts";
@@ -26,6 +27,6 @@ export function originReply(
   if (founding !== self.cluster && !belongs) return { type: "foreign" };
   const known = peerRegistry.incarnationOf(member?.id ?? sender.from) ?? sender.incarnation;
   // A recovering node has forgotten which nodes have run.
-  const isCallerNew = known === sender.incarnation && member?.epoch === 0 && self.since !== null;
+  const isCallerNew = known === sender.incarnation && member?.epoch === 0 && !isRecovering(self);
   return { type: "member", cluster: self.cluster, isCallerNew };
 }

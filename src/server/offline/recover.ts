@@ -2,38 +2,35 @@
 import { existsSync } from "node:fs";
 import { decodeCommand, decodeType } from "../../core/kv/commands/command.ts";
 import { catchMalformed } from "../../lib/bytes.ts";
-import {
-  QUARANTINE_FILE,
-  type NodeIdentity,
-  PEERS_FILE,
-  writeIdentity,
-} from "../../core/driver/identity.ts";
-import { requireLog } from "../../core/driver/repair.ts";
+import { type NodeIdentity, PEERS_FILE, writeIdentity } from "../../core/driver/identity.ts";
+import { isRecovering } from "../../core/raft/recovering.ts";
 import { type Entry, makeEntry } from "../../core/raft/entry.ts";
-import {
-  configurationOf,
-  decodeConfiguration,
-  encodeConfiguration,
-  memberOf,
-} from "../../core/raft/membership.ts";
+import { configurationOf, encodeConfiguration, memberOf } from "../../core/raft/membership.ts";
 import type { SavedState } from "../../core/raft/options.ts";
-import { asIndex, asTerm, type ClusterTime, type Index } from "../../core/raft/types.ts";
+import {
+  asIndex,
+  asTerm,
+  type ClusterTime,
+  type Index,
+  type NodeId,
+} from "../../core/raft/types.ts";
 import type { Disk } from "../../core/storage/disk.ts";
-import { type OpenStorage, openStorage } from "../../core/storage/open.ts";
-import { salvage, type Salvaged } from "../../core/storage/salvage.ts";
+import { openStorage } from "../../core/storage/open.ts";
 import { DamageError, StorageError } from "../../core/storage/storage-error.ts";
 import type { Config } from "../config/config.ts";
 import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
 import { nodeDirectoryOf } from "../bootstrap/directory/data-directory.ts";
 import { type DurableFiles, durableFiles } from "../bootstrap/directory/durable-files.ts";
-import { classifyNodeFiles } from "../bootstrap/directory/file-names.ts";
+import { hasRunIn } from "../bootstrap/directory/file-names.ts";
 import { identityMatchesSettings, type IdentitySettings } from "../bootstrap/load-identity.ts";
 import { newClusterId } from "../bootstrap/cluster-ids.ts";
 import { newIncarnation } from "../bootstrap/local-identity.ts";
 import { inspectSnapshot } from "../bootstrap/inspect.ts";
 import { waitUntilDurable, withLockedDisk } from "../bootstrap/offline-disk.ts";
 import { lastSkippedRevision, readOrigin, writeOrigin } from "../bootstrap/origin-file.ts";
-import { rebuildAdvice, type Survivor, survivorIn } from "../bootstrap/survivor.ts";
+import { adviceFor } from "../bootstrap/diagnosis/advice.ts";
+import { decide } from "../bootstrap/diagnosis/decision.ts";
+import { type DirectoryReport, lastOf, readDirectory } from "../bootstrap/diagnosis/report.ts";
 import { replaceLog } from "./replace-log.ts";
 import { revisionBumpEntry } from "./restore.ts";
 
@@ -85,26 +82,24 @@ export async function recover(
   if (!existsSync(dataDir)) throw new StorageError(`${dataDir} does not exist: ${SURVIVOR_HINT}`);
   const path = nodeDirectoryOf(dataDir);
   return withLockedDisk(path, async (disk) => {
-    const { identity: survivor, damage } = checkedSurvivorIn(disk, config);
-    const found = damage ?? openIntact(disk, survivor);
-    const advice = rebuildAdvice({ identity: survivor, damage }, dataDir);
-    const opened =
-      found instanceof DamageError
-        ? acceptDamage(disk, found, { ...options, advice })
-        : { ...found, stranded: [], reached: 0 };
-    const kept = "wal" in opened ? truncateFrom(opened.saved, beforeEntry) : opened.saved;
+    const report = readDirectory(disk, config.name);
+    const id = checkSurvivor(report, disk, config);
+    const old = report.identity;
+    const kept = report.isSalvaged
+      ? acceptDamage(report, dataDir, options)
+      : truncateFrom(report.saved, beforeEntry);
     const saved = clampForgedValues(kept, dataDir);
-    const revision = revisionReached(disk, opened);
-    const { index: lastIndex, term: lastTerm } = saved.entries.at(-1) ?? saved.base;
+    const revision = revisionReached(disk, report);
+    const { index: lastIndex, term: lastTerm } = lastOf(saved);
     const at = asIndex(lastIndex + 1);
-    const identity = singleMemberIdentity(survivor, saved, at);
+    const identity = singleMemberIdentity(id, report, at);
     const prepare = async (): Promise<void> => {
       // Forget the old peers, because new members may reuse their names.
       disk.remove(PEERS_FILE);
       await waitUntilDurable((done) => writeIdentity(disk, identity, done));
-      if (damage !== null) return;
-      const index = Math.max(lastIndex, opened.reached);
-      const origin = { cluster: survivor.cluster, generation: 0, index };
+      if (old === null) return;
+      const index = Math.max(lastIndex, report.reached);
+      const origin = { cluster: old.cluster, generation: 0, index };
       await writeOrigin(disk, { ...origin, revision: lastSkippedRevision(revision) });
     };
     const first = recoveryEntry(saved, identity);
@@ -112,53 +107,41 @@ export async function recover(
     const added = [first, revisionBumpEntry({ ...first, index: asIndex(at + 1) }, revision)];
     const hardState = { term: first.term, vote: null };
     const log = { hardState, base: saved.base, entries: [...saved.entries, ...added] };
-    if ("wal" in opened) {
+    if (report.isSalvaged) await replaceLog(disk, { ...report, path, files, log, prepare });
+    else {
+      const { recoveringAs } = saved;
+      const { wal } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX, recoveringAs });
       await prepare();
       const [reset, entries] = saved === kept ? [null, added] : [log.base, log.entries];
-      const write = { number: 0, hardState, reset, entries };
-      await waitUntilDurable((done) => opened.wal.write(write, done));
-    } else await replaceLog(disk, { ...opened, path, files, log, prepare });
-    const wasRecovering = survivor.since === null;
+      await waitUntilDurable((done) => wal.write({ number: 0, hardState, reset, entries }, done));
+    }
+    const wasRecovering = old !== null && isRecovering(old);
     return { cluster: identity.cluster, lastIndex, lastTerm, wasRecovering };
   });
 }
 
-/** Opens the log and the snapshot as a start does, or returns their damage. */
-function openIntact(
-  disk: Disk,
-  { id, since, incarnation }: NodeIdentity,
-): OpenStorage | DamageError {
-  const recoveringAs = since === null ? incarnation : null;
-  try {
-    requireLog(disk);
-    return openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX, id, recoveringAs });
-  } catch (error) {
-    if (error instanceof DamageError) return error;
-    throw error;
-  }
-}
-
-/** Reports the loss, and returns what is left. `advice` is a remedy that loses nothing, if any. */
+/** Reports the loss, and returns what is left. Throws if another member may have more. */
 function acceptDamage(
-  disk: Disk,
-  damage: DamageError,
-  { beforeEntry, onLoss, advice }: RecoverOptions & { readonly advice: string | null },
-): Salvaged {
-  if (onLoss === undefined) throw damage;
-  const left = salvage(disk);
-  const { base, entries } = left.saved;
-  const firstLost = base.index + entries.length + 1;
-  if (advice !== null && beforeEntry === undefined) {
+  report: DirectoryReport,
+  dataDir: string,
+  { beforeEntry, onLoss }: RecoverOptions,
+): SavedState {
+  const { damage, last, reached, saved, stranded } = report;
+  if (damage !== null && onLoss === undefined) throw new DamageError(damage);
+  const decision = decide(report);
+  const firstLost = last.index + 1;
+  const isAdvised = ["recover-here", "restore"].includes(decision.action);
+  if (damage !== null && !isAdvised && beforeEntry === undefined) {
     throw new StorageError(
-      `${damage.message}. ${advice}. If no other member has intact data, add --before-entry ` +
-        `${firstLost} to keep what precedes the damage`,
+      `${damage}. ${adviceFor(report, decision, dataDir)}. If all other members are stopped, and ` +
+        `none has a newer log, add --before-entry ${firstLost} to keep what is intact here`,
     );
   }
-  const saved = beforeEntry === firstLost ? left.saved : truncateFrom(left.saved, beforeEntry);
-  const stranded = [...entries, ...left.stranded].slice(saved.entries.length);
-  const lastKept = base.index + saved.entries.length;
-  onLoss({ damage: damage.message, lastKept, reached: left.reached, entries: stranded });
-  return { ...left, saved, stranded };
+  const kept = beforeEntry === firstLost ? saved : truncateFrom(saved, beforeEntry);
+  const entries = [...saved.entries, ...stranded].slice(kept.entries.length);
+  const cause = damage ?? "the rebuild of this node is unfinished, so its earlier log is used";
+  onLoss?.({ damage: cause, lastKept: lastOf(kept).index, reached, entries });
+  return kept;
 }
 
 /**
@@ -189,8 +172,7 @@ function truncateFrom(saved: SavedState, index: number | undefined): SavedState 
  * Returns the highest revision in the snapshot, in a `bump` command or in the origin, which
  * outlasts a lost `bump`. The log is not applied to find the exact revision, because that may fail.
  */
-function revisionReached(disk: Disk, left: Omit<Salvaged, "damagedSnapshots">): number {
-  const { snapshotName, saved, stranded } = left;
+function revisionReached(disk: Disk, { snapshotName, saved, stranded }: DirectoryReport): number {
   let revision = 0;
   const problem = catchMalformed(() => {
     if (snapshotName !== null) ({ revision } = inspectSnapshot(disk, snapshotName));
@@ -211,10 +193,12 @@ function revisionReached(disk: Disk, left: Omit<Salvaged, "damagedSnapshots">): 
  * Creates an identity whose membership starts at entry `at`, as if the node had been removed and
  * re-added. New members replay the old configurations, and must not confuse the two memberships.
  */
-function singleMemberIdentity(survivor: NodeIdentity, saved: SavedState, at: Index): NodeIdentity {
-  const { id } = survivor;
+function singleMemberIdentity(id: NodeId, report: DirectoryReport, at: Index): NodeIdentity {
+  const [newest, first] = [report.configuration, report.identity?.bootstrap].map(
+    (each) => each && memberOf(each, id),
+  );
   // Keep the profile, which has the name and the member id that clients know.
-  const { peerUrl = "", profile } = lastKnown(survivor, saved) ?? {};
+  const { peerUrl = "", profile } = newest ?? first ?? {};
   const incarnation = newIncarnation();
   const member = { id, peerUrl, incarnation, epoch: at, isJoining: false };
   const bootstrap = {
@@ -232,34 +216,29 @@ function singleMemberIdentity(survivor: NodeIdentity, saved: SavedState, at: Ind
   };
 }
 
-/** The survivor's member entry in the newest configuration, or else in its initial one. */
-function lastKnown({ id, bootstrap }: NodeIdentity, { entries, snapshot }: SavedState) {
-  const entry = [...entries].findLast(({ kind }) => kind === "config");
-  const newest = entry === undefined ? snapshot?.configuration : decodeConfiguration(entry.data);
-  const [first, last] = [bootstrap, newest ?? bootstrap].map((each) => memberOf(each, id));
-  return last?.epoch === first?.epoch ? last : first;
-}
-
 const SURVIVOR_HINT = "use the --data-dir of a surviving node";
 
-function checkedSurvivorIn(disk: Disk, config: Settings): Survivor {
-  const { dataDir } = config;
-  const isNode = ["complete", "no-identity"].includes(classifyNodeFiles(disk.list()));
-  const survivor = survivorIn(disk, config);
-  const found = survivor.identity;
-  if (!isNode || !found.joined) {
+/** Returns the id of the node. */
+function checkSurvivor(report: DirectoryReport, disk: Disk, config: Settings): NodeId {
+  const { dataDir, name } = config;
+  const { id, identity, last } = report;
+  if (identity === null ? !hasRunIn(disk.list()) : !identity.joined && last.index === 0) {
     throw new StorageError(`${dataDir} is not a node's data directory: ${SURVIVOR_HINT}`);
   }
-  // With etcd's --force-new-cluster, the survivor can get any name.
-  if (config.forcesNewCluster !== true && !identityMatchesSettings(found, config)) {
-    throw new StorageError(`${dataDir} belongs to node ${found.id}: use --name ${found.id}`);
+  if (id === null) {
+    throw new StorageError(`${dataDir} does not belong to ${name}: use the --name of its node`);
   }
-  if (disk.list().includes(QUARANTINE_FILE)) {
+  const bootstrap = identity?.bootstrap ?? report.configuration ?? configurationOf({ voters: [] });
+  // With etcd's --force-new-cluster, the survivor can get any name.
+  if (config.forcesNewCluster !== true && !identityMatchesSettings({ id, bootstrap }, config)) {
+    throw new StorageError(`${dataDir} belongs to node ${id}: use --name ${id}`);
+  }
+  if (report.isQuarantined) {
     throw new StorageError(
       `${dataDir} is quarantined because its state diverged: use another node`,
     );
   }
-  return survivor;
+  return id;
 }
 
 /** Half of the safe integer range. Only forged messages can raise a term or time this far. */

@@ -8,23 +8,19 @@
 import { KvStore } from "../../core/kv/store.ts";
 import { catchMalformed } from "../../lib/bytes.ts";
 import { ApplyError } from "../../core/driver/apply-error.ts";
-import {
-  IDENTITY_FILE,
-  type NodeIdentity,
-  QUARANTINE_FILE,
-  readIdentity,
-} from "../../core/driver/identity.ts";
-import { decodeConfiguration, memberOf } from "../../core/raft/membership.ts";
+import { IDENTITY_FILE, type NodeIdentity } from "../../core/driver/identity.ts";
+import { memberOf } from "../../core/raft/membership.ts";
 import type { SavedState } from "../../core/raft/options.ts";
 import { tally } from "../../core/raft/quorum.ts";
 import type { Configuration, NodeId, Position } from "../../core/raft/types.ts";
 import type { Disk } from "../../core/storage/disk.ts";
 import { ReadOnlyNodeDisk } from "../../core/storage/node-disk.ts";
-import { openStorage } from "../../core/storage/open.ts";
-import { segmentSequence } from "../../core/storage/segment.ts";
 import { verifySnapshot } from "../../core/storage/snapshot-files.ts";
 import { StorageError } from "../../core/storage/storage-error.ts";
-import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
+import { adviceFor } from "../bootstrap/diagnosis/advice.ts";
+import { decide } from "../bootstrap/diagnosis/decision.ts";
+import { isLater, readDirectory } from "../bootstrap/diagnosis/report.ts";
+import { hasRunIn } from "../bootstrap/directory/file-names.ts";
 import { checkIsDirectory } from "../bootstrap/inspect.ts";
 import { nodeDirectoryOf, unfinishedSwapError } from "../bootstrap/directory/data-directory.ts";
 import { isDirectory, memberPathsOf } from "../bootstrap/directory/member-directory.ts";
@@ -85,7 +81,7 @@ function newerOf(a: StoppedMember, b: StoppedMember): StoppedMember {
   if (a.identity.cluster !== b.identity.cluster) {
     throw new StorageError(`${a.dataDir} and ${b.dataDir} belong to different clusters`);
   }
-  return (b.last.term - a.last.term || b.last.index - a.last.index) > 0 ? b : a;
+  return isLater(b.last, a.last) ? b : a;
 }
 
 function uncheckedVoters({ configuration }: StoppedMember, members: readonly StoppedMember[]) {
@@ -135,24 +131,16 @@ function withMember<Result>(dataDir: string, read: (opened: OpenMember) => Resul
 }
 
 function openMember(disk: Disk, dataDir: string): OpenMember {
-  const identity = readIdentity(disk);
-  const names = disk.list();
-  if (identity === null) throw new StorageError("it is not a data directory of Quorate");
+  const report = readDirectory(disk);
+  const { identity, configuration, last, damage, saved, snapshotName } = report;
+  if (damage !== null && (identity !== null || hasRunIn(disk.list())))
+    throw new StorageError(`${damage}. ${adviceFor(report, decide(report), dataDir)}`);
+  if (identity === null || configuration === null)
+    throw new StorageError("it is not a data directory of Quorate");
   if (!identity.joined)
     throw new StorageError("its member has not joined the cluster, and has no data");
-  if (names.includes(QUARANTINE_FILE)) throw new StorageError("its member is quarantined");
-  if (!names.some((name) => segmentSequence(name) !== null)) {
-    throw new StorageError("its log is missing");
-  }
-  const { saved, snapshotName } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
-  const { index, term } = saved.entries.at(-1) ?? saved.base;
-  const change = [...saved.entries].findLast(({ kind }) => kind === "config");
-  const configuration =
-    change === undefined
-      ? (saved.snapshot?.configuration ?? identity.bootstrap)
-      : decodeConfiguration(change.data);
-  const member = { dataDir, identity, last: { index, term }, configuration };
-  return { member, disk, saved, snapshotName };
+  if (report.isQuarantined) throw new StorageError("its member is quarantined");
+  return { member: { dataDir, identity, last, configuration }, disk, saved, snapshotName };
 }
 
 function replay({ disk, saved, snapshotName }: OpenMember): KvStore {

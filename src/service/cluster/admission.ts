@@ -1,5 +1,6 @@
 /** Decides which peers this node accepts requests from: members, and possible new members. */
 import type { PeerRegistry } from "../../core/driver/identity.ts";
+import { isRecovering } from "../../core/raft/recovering.ts";
 import type { RaftNode } from "../../core/driver/node.ts";
 import { memberOf } from "../../core/raft/membership.ts";
 import { wasRemoved } from "../../core/raft/reconfigure.ts";
@@ -34,7 +35,7 @@ export function createPeerAdmission(deps: AdmissionDeps): Admission {
       // Record nothing from an unverified sender, not even its address.
       if (!deps.isProven(sender)) return "later";
       const known = deps.peerRegistry.admit(sender.from, sender);
-      const hasLostData = known === "older" || (known === "yes" && sender.since === null);
+      const hasLostData = known === "older" || (known === "yes" && isRecovering(sender));
       if (hasLostData && deps.isInUse(sender)) return "in use";
       if (known === "no" || known === "older") return known;
       deps.recordAddress(sender);

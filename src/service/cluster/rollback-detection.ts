@@ -4,6 +4,7 @@
  * relies on evidence in incoming peer requests: docs/DESIGN-NOTES.md#older-copies.
  */
 import { isOlderCopy } from "../../core/driver/identity.ts";
+import { isRecovering } from "../../core/raft/recovering.ts";
 import type { CurrentConfiguration } from "../../core/driver/node.ts";
 import { isJoint, memberOf } from "../../core/raft/membership.ts";
 import type { Identity, Sender } from "../../net/peer/identity.ts";
@@ -22,7 +23,7 @@ export function provesRollback(
   const { voters } = configuration;
   const isAlone = voters.length === 1 && voters[0] === self.id && !isJoint(configuration);
   // A node that is recovering or has just joined replays old configurations.
-  const isCurrent = self.since !== null && memberOf(configuration, self.id)?.epoch === self.epoch;
+  const isCurrent = !isRecovering(self) && memberOf(configuration, self.id)?.epoch === self.epoch;
   // A sole voter commits every addition itself, so an unknown newer member implies a rollback.
   const isAhead = sender.epoch > changedAt || isOlderCopy(self.start, sender.knownStart);
   return isAlone && isCurrent && isAhead;

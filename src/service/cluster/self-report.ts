@@ -1,7 +1,7 @@
 /** Builds this node's status report, which any node can fetch for the cluster overview. */
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
-import type { RaftStatus } from "../../core/raft/status.ts";
+import { canVote, type RaftStatus } from "../../core/raft/status.ts";
 import { type NodeEvent, type NodeReport, QUARANTINED } from "../../net/peer/report-codec.ts";
 import type { ConsistencyCheck } from "./consistency-check.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
@@ -82,7 +82,7 @@ export class SelfReport {
       role: roleOf(status),
       term: status.term,
       trouble: this.#problem(status),
-      counts: !status.isRecovering && !status.diskHangs && !service.consistencyCheck.isCorrupt,
+      counts: canVote(status, service.consistencyCheck.isCorrupt),
       leadsForMs: this.#leadership === null ? null : now - this.#leadership.from,
       followers: followersOf(status),
       writesPerS: writes.perSecond,

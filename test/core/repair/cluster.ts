@@ -18,7 +18,7 @@ const IDS = ["n1", "n2", "n3"] as NodeId[];
 const TIMEOUT_MS = 30_000;
 
 /** Small enough that a log of some dozens of entries has several segments and two snapshots. */
-const OPTIONS: SimOptions = {
+export const OPTIONS: SimOptions = {
   ...drawOptions(new Prng("peace")),
   nodes: IDS.length,
   lossPercent: 0,

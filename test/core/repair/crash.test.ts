@@ -9,17 +9,14 @@ import type { Random } from "../../../src/lib/random.ts";
 import { Prng } from "../../support/prng.ts";
 import { KvStore, type KvResult } from "../../../src/core/kv/store.ts";
 import { type NodeIdentity, readIdentity } from "../../../src/core/driver/identity.ts";
-import {
-  openOrRepair,
-  recoverIdentity,
-  type RepairResult,
-} from "../../../src/core/driver/repair.ts";
+import { openOrRepair, type RepairResult } from "../../../src/core/driver/repair.ts";
 import { configurationOf } from "../../../src/core/raft/membership.ts";
 import type { Millis } from "../../../src/lib/clock.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
 import { DamageError, StorageError } from "../../../src/core/storage/storage-error.ts";
 import { SimDisk } from "../../verify/sim/disk.ts";
 import { everyPath } from "../../verify/sim/exhaustive.ts";
+import { readOrReplace } from "../../verify/sim/open-data.ts";
 import { DiskScheduler } from "../storage/fixtures.ts";
 import { type Files, populatedCluster } from "./cluster.ts";
 
@@ -48,8 +45,12 @@ class Start {
     this.disk = disk.fork(this.scheduler.schedule);
     const newIncarnation = () => `new-${++names}`;
     const fresh = { ...original, incarnation: newIncarnation(), joined: false };
-    recoverIdentity(this.disk, fresh, (found) => {
-      const options = { ...optionsOf(this.disk, voters), newIncarnation };
+    readOrReplace(this.disk, fresh, (found) => {
+      const options = {
+        ...optionsOf(this.disk, voters),
+        newIncarnation,
+        canRebuild: () => voters.length > 2,
+      };
       const identity = { ...must(found, "the identity file is missing"), voters: voters.length };
       openOrRepair({ ...options, identity }, (result) => {
         this.result = result;
@@ -169,8 +170,13 @@ test("an intact directory is unchanged at startup, except for a new segment", ()
   const start = new Start(diskOf(intact));
   expect(start.finish()).toEqual(original);
   const isNew = (name: string) => !intact.has(name);
-  expect(start.disk.list().filter((name) => !isNew(name))).toEqual([...intact.keys()]);
-  expect(start.disk.list().filter(isNew)).toEqual([expect.stringMatching(/^wal-\d+\.log$/)]);
+  expect(start.disk.list().filter((name) => !isNew(name))).toEqual(
+    [...intact.keys()].filter((name) => !name.endsWith(".mark")),
+  );
+  expect(start.disk.list().filter(isNew)).toEqual([
+    expect.stringMatching(/\.mark$/),
+    expect.stringMatching(/^wal-\d+\.log$/),
+  ]);
 });
 
 test("only the most recent set of damaged files is kept on disk", () => {

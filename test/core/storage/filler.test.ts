@@ -213,12 +213,12 @@ describe("reading preallocated filler while the node runs", () => {
     const mixed = rig.disk.read(FIRST);
     mixed.set(before);
     expect(recovered(mixed)).toBe("damaged");
-    const reads = [mixed];
+    const reads = [mixed, mixed];
     const disk = {
-      list: () => [FIRST, "x.damaged"],
+      list: () => [FIRST],
       read: () => reads.pop() ?? rig.disk.read(FIRST),
     };
     const { entries, problems } = inspectDisk(disk, "data");
-    expect([entries.length, problems]).toEqual([6, ["x.damaged is damaged and no longer used"]]);
+    expect([entries.length, problems]).toEqual([6, ["identity.json is missing"]]);
   });
 });

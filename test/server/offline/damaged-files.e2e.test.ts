@@ -32,8 +32,7 @@ const ROWS: Readonly<Record<Command, readonly Row[]>> = {
     ...SHARED,
     ["wal-1", NO_LOSS, NO_LOSS, HARMLESS],
     ["wal-3", NO_LOSS, ["refuses", 25], ["refuses", 25]],
-    // A crash can leave the last segment empty, and nothing records that it has existed.
-    ["wal-5", ["refuses", 42], ["starts", 40], ["starts", 40]],
+    ["wal-5", ["refuses", 42], ["refuses", 40], ["refuses", 40]],
     harmless("older snapshot"),
     harmless("newer snapshot"),
     harmless("peers.json, reserve, origin.txt, joining.txt, allow-insecure, identity.json.tmp"),
@@ -145,15 +144,15 @@ describe.each(["serve", "etcd"] as const)("a lone node of quorate %s", (command)
     const first = await start(command, dataDir);
     if (outcome === "starts") {
       await expectKeys(first, count);
-      if (count < 50 && how === "empty") expect(first.node.warnings().join()).toContain("is empty");
       return;
     }
     onTestFinished(() => first.node.kill());
     expect(first.node.exit?.code).toBe(1);
     const { stderr } = await runAdvised(refusalOf(first.node));
-    const dropped = count < 50 ? /Dropping entries \d+ to \d+/ : /Dropping any later entries/;
+    const isEndReadable = count < 50 && count !== 40;
+    const dropped = isEndReadable ? /Dropping entries \d+ to \d+/ : /Dropping any later entries/;
     expect(stderr).toMatch(dropped);
-    expect(stderr.includes(keyOf(49))).toBe(count < 50);
+    expect(stderr.includes(keyOf(49))).toBe(isEndReadable);
     expect(stderr).not.toContain(keyOf(count - 1));
     if (content) expect(readFileSync(`${paths[0]}.damaged`).equals(content)).toBe(true);
     expect(await expectKeys(await start(command, dataDir), count)).toBeGreaterThan(seenRevision);

@@ -1,11 +1,11 @@
 /** Opens the data directory of a simulated machine, as the server does at startup. */
 import { assert } from "../../../src/lib/assert.ts";
 import type { KvResult } from "../../../src/core/kv/store.ts";
-import { markJoined, PeerRegistry } from "../../../src/core/driver/identity.ts";
+import { markJoined, PeerRegistry, readIdentity } from "../../../src/core/driver/identity.ts";
 import {
   openOrRepair,
   recoveringIdentity,
-  recoverIdentity,
+  replaceIdentity,
   type RepairResult,
   type RepairOptions,
 } from "../../../src/core/driver/repair.ts";
@@ -33,7 +33,7 @@ export interface StartingMachine {
 /** Calls `done` with the opened node, its identity and its peer registry. */
 export function openData(
   machine: StartingMachine,
-  options: Omit<RepairOptions<KvResult>, "identity" | "newIncarnation">,
+  options: Omit<RepairOptions<KvResult>, "identity" | "newIncarnation" | "canRebuild">,
   done: (repaired: RepairResult<KvResult>, peerRegistry: PeerRegistry) => void,
 ): void {
   const { disk, id, incarnation, epoch: since } = machine;
@@ -41,10 +41,12 @@ export function openData(
   const { bootstrap } = options.raft;
   const voters = bootstrap.voters.length;
   const fresh = { cluster: "sim", id, incarnation, joined: false, since, voters, bootstrap };
-  recoverIdentity(disk, { ...fresh, incarnation: newIncarnation() }, (found) => {
+  readOrReplace(disk, { ...fresh, incarnation: newIncarnation() }, (found) => {
     // Peers would detect that the node previously had a different data directory.
     const unknown = machine.hasRun ? recoveringIdentity(fresh, newIncarnation()) : fresh;
-    openOrRepair({ ...options, identity: found ?? unknown, newIncarnation }, (repaired) => {
+    // Data is lost only while the others are a quorum. test/server/diagnosis covers the rest.
+    const repair = { newIncarnation, canRebuild: () => true };
+    openOrRepair({ ...options, ...repair, identity: found ?? unknown }, (repaired) => {
       if (repaired instanceof StorageError) throw repaired;
       const { identity, damage } = repaired;
       if (damage !== null) machine.trace(`${id} is damaged: ${damage}`);
@@ -58,6 +60,16 @@ export function openData(
       });
     });
   });
+}
+
+/** Calls `done` with the identity, or with null if the directory is new. */
+export function readOrReplace(disk, fresh, done): void {
+  try {
+    done(readIdentity(disk));
+  } catch (error) {
+    if (!(error instanceof DamageError)) throw error;
+    replaceIdentity(disk, fresh, done);
+  }
 }
 
 function openPeerRegistry(

@@ -7,11 +7,7 @@ import { Prng } from "../../support/prng.ts";
 import { KvStore, type KvResult } from "../../../src/core/kv/store.ts";
 import type { RaftNode } from "../../../src/core/driver/node.ts";
 import { type NodeIdentity, writeIdentity } from "../../../src/core/driver/identity.ts";
-import {
-  canRecover,
-  recoveringIdentity,
-  type RepairResult,
-} from "../../../src/core/driver/repair.ts";
+import { recoveringIdentity, type RepairResult } from "../../../src/core/driver/repair.ts";
 import type { RestartedNode } from "../../../src/core/driver/restart.ts";
 import type { SnapshotEvent } from "../../../src/core/driver/snapshots.ts";
 import type { Transport } from "../../../src/core/driver/interfaces.ts";
@@ -145,7 +141,7 @@ export class SimNode {
 
   /** Whether the bootstrap configuration has enough voters to recover from data loss. */
   get canRecover(): boolean {
-    return canRecover(this.bootstrap.voters.length);
+    return this.bootstrap.voters.length >= 3;
   }
 
   /** Starts a new machine under this name, with a configuration received from a member. */

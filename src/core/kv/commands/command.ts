@@ -15,7 +15,7 @@
  *  10 once     idempotency key (sized), then another command, its format and op included: one that
  *              allows an idempotency key (see traits.ts)
  *  11 bump     revision (varint)
- *  12 quota    bytes (varint), flags (u8: 1: a disk is low; 2: history is kept; 4: inherited;
+ *  12 quota    bytes (varint), flags (u8: 1: disks are low; 2: history is kept; 4: inherited;
  *              8: usage is counted as in etcd)
  *  13 format   format (varint), and from format 3 on, optionally, two cluster ids (sized)
  *  14 as       user (sized), auth revision (varint), hash of the token (sized; empty: none), then a

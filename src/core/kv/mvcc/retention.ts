@@ -8,7 +8,7 @@ export interface Retention {
   readonly ageMs: number;
   readonly bytesMax: number;
   /**
-   * The size limit to use instead of `bytesMax` while a member's disk is nearly full, or while the
+   * The size limit to use instead of `bytesMax` while no majority has disk space, or while the
    * cluster has no quota yet.
    */
   readonly scarceBytesMax?: number;

@@ -1,6 +1,7 @@
 /** Recognizes a node's own files in its data directory. */
 import { IDENTITY_FILE, PEERS_FILE, QUARANTINE_FILE } from "../../../core/driver/identity.ts";
 import { RESERVE_FILE } from "../../../core/storage/disk.ts";
+import { isEndMarker } from "../../../core/storage/end-marker.ts";
 import { segmentSequence } from "../../../core/storage/segment.ts";
 import { snapshotPosition } from "../../../core/storage/snapshot-files.ts";
 import type { NodeFiles } from "./startup-decision.ts";
@@ -25,13 +26,23 @@ const FIXED_NAMES: ReadonlySet<string> = new Set([
 /** Whether a node creates files with this name, including temporary and damaged ones. */
 export function isNodeFile(name: string): boolean {
   const base = name.replace(/(\.\d+)?\.tmp$|\.damaged$/, "");
-  return FIXED_NAMES.has(base) || isLogOrSnapshot(base) || name.startsWith("incoming-");
+  return (
+    FIXED_NAMES.has(base) ||
+    isLogOrSnapshot(base) ||
+    isEndMarker(name) ||
+    name.startsWith("incoming-")
+  );
 }
 
 export function classifyNodeFiles(names: readonly string[]): NodeFiles {
   if (names.includes(IDENTITY_FILE)) return "complete";
   if (names.some((name) => isLogOrSnapshot(name.replace(/\.damaged$/, "")))) return "no-identity";
   return names.includes(JOIN_FILE) ? "joining" : "none";
+}
+
+/** Whether a node has run in a directory with these files, even if its data is gone. */
+export function hasRunIn(names: readonly string[]): boolean {
+  return names.some((name) => name === PEERS_FILE || isEndMarker(name) || isLogOrSnapshot(name));
 }
 
 export function isLogOrSnapshot(name: string): boolean {

@@ -218,7 +218,7 @@ export const recoveringNodes: readonly Mutation[] = [
     edits: [
       {
         file: "src/service/cluster/admission.ts",
-        from: ' || (known === "yes" && sender.since === null)',
+        from: ' || (known === "yes" && isRecovering(sender))',
         to: "",
       },
     ],
@@ -230,7 +230,7 @@ export const recoveringNodes: readonly Mutation[] = [
     edits: [
       {
         file: "src/server/damage.ts",
-        from: ' || (code === "NAME_IN_USE" && since !== null)',
+        from: ' || (code === "NAME_IN_USE" && !isRecovering(self))',
         to: "",
       },
     ],
@@ -242,7 +242,7 @@ export const recoveringNodes: readonly Mutation[] = [
     edits: [
       {
         file: "src/server/damage.ts",
-        from: `    if (isRecovering || isRolledBack) return;
+        from: `    if (hasLostData(opened.node.status())) return;
 `,
         to: "",
       },
@@ -255,7 +255,7 @@ export const recoveringNodes: readonly Mutation[] = [
     edits: [
       {
         file: "src/net/peer/peer-server.ts",
-        from: ' || (code === "NAME_IN_USE" && since !== null)',
+        from: ' || (code === "NAME_IN_USE" && !isRecovering(sender))',
         to: "",
       },
     ],
@@ -308,5 +308,53 @@ export const recoveringNodes: readonly Mutation[] = [
       },
     ],
     tests: ["test/server/bootstrap/first-start.test.ts"],
+  },
+  {
+    id: "M14-learner-is-ignored",
+    breaks: "The only voter is told to recover, although its learner has more data.",
+    edits: [
+      {
+        file: "src/server/bootstrap/diagnosis/decision.ts",
+        from: "others.length > 0 || voters > 1",
+        to: "voters > 1",
+      },
+    ],
+    tests: ["test/server/diagnosis/table.e2e.test.ts"],
+  },
+  {
+    id: "M14-lost-segment-is-unnoticed",
+    breaks: "A node starts without its newest segment.",
+    edits: [
+      {
+        file: "src/core/storage/end-marker.ts",
+        from: "marked < last",
+        to: "marked !== last",
+      },
+    ],
+    tests: ["test/server/diagnosis/table.e2e.test.ts"],
+  },
+  {
+    id: "M14-removed-peers-are-kept",
+    breaks: "A node without its log relies on members that were removed.",
+    edits: [
+      {
+        file: "src/server/damage.ts",
+        from: "  peerRegistry.forgetRemoved(configuration, index);\n",
+        to: "",
+      },
+    ],
+    tests: ["test/server/diagnosis/table.e2e.test.ts"],
+  },
+  {
+    id: "M14-gap-joins-two-logs",
+    breaks: "Entries after a lost batch continue those that the batch had replaced.",
+    edits: [
+      {
+        file: "src/core/storage/salvage.ts",
+        from: 'kind === "noop" && isFinal(saved, committed)',
+        to: 'kind === "noop"',
+      },
+    ],
+    tests: ["test/core/storage/salvage.test.ts"],
   },
 ];

@@ -286,8 +286,8 @@ export const snapshots: readonly Mutation[] = [
     edits: [
       {
         file: repair,
-        from: "if (needsLog) requireLog(disk);",
-        to: "if (needsLog && disk.list().length === 0) requireLog(disk);",
+        from: "if (needsLog) requireLog(disk, identity.incarnation);",
+        to: "if (needsLog && disk.list().length === 0) requireLog(disk, identity.incarnation);",
       },
     ],
     tests: repairTests,
@@ -322,8 +322,8 @@ export const snapshots: readonly Mutation[] = [
     edits: [
       {
         file: repair,
-        from: "const recoveringAs = identity.since === null ? identity.incarnation : null;",
-        to: "const recoveringAs = null;",
+        from: "recoveringAs: recoveringAs(identity)",
+        to: "recoveringAs: null",
       },
     ],
     tests: repairTests,

@@ -9,7 +9,7 @@ import { openStorage } from "../../../src/core/storage/open.ts";
 import { EMPTY_WRITE } from "../../../src/core/storage/wal.ts";
 import { waitUntilDurable, withLockedDisk } from "../../../src/server/bootstrap/offline-disk.ts";
 import { recover } from "../../../src/server/offline/recover.ts";
-import { contentsOf, filesIn, temporaryFolder } from "./data-dirs.ts";
+import { contentsOf, filesIn, temporaryFolder } from "../bootstrap/data-dirs.ts";
 
 const NOOP = { kind: "noop", data: new Uint8Array() };
 
@@ -34,8 +34,8 @@ const recovered = (dataDir: string, beforeEntry?: number) =>
   recover({ name: "n1", dataDir }, { beforeEntry, onLoss: () => {} });
 
 test.each([
-  [["n2"], "The other member has the data"],
-  [["n2", "n3"], "The other members have the data"],
+  [["n2"], "members .n2. may have"],
+  [["n2", "n3"], "members .n2, n3. may have"],
 ])("recover refuses a founder that knows %j but has no configuration", async (peers, advice) => {
   const dataDir = await directoryOf(peers);
   const before = filesIn(dataDir);
@@ -64,5 +64,16 @@ test.each([
 ])("recover does not take a %s for the only voter", async (_what, others) => {
   const data = encodeConfiguration(configurationOf({ voters: ["n2"], ...others }));
   const dataDir = await directoryOf(["n2", "n3"], { kind: "config", data });
-  await expect(recovered(dataDir)).rejects.toThrow("The other members have the data");
+  await expect(recovered(dataDir)).rejects.toThrow("The other members (n2)");
+});
+
+test.each([
+  ["a peer's name", ["n1", "n2", "n3"], ["n2", "n3"], "n2", "belongs to node n1"],
+  ["an unknown name", ["n1", "n2", "n3"], [], "typo", "does not belong to typo"],
+  ["another name for a lone node", ["n1"], [], "typo", "belongs to node n1"],
+])("recover --before-entry refuses %s", async (_what, voters, peers, name, message) => {
+  const data = encodeConfiguration(configurationOf({ voters }));
+  const dataDir = await directoryOf(peers, { kind: "config", data });
+  const options = { beforeEntry: 2, onLoss: () => {} };
+  await expect(recover({ name, dataDir }, options)).rejects.toThrow(message);
 });

@@ -1,0 +1,52 @@
+/**
+ * The end marker: an empty file whose name says how far the log has reached. Without it, a log that
+ * has lost its newest segment would look complete. It moves when a segment begins, and at a clean
+ * shutdown. The name includes the incarnation, because a new incarnation may start a new log.
+ */
+import type { Disk, OnDurable, ReadableDisk } from "./disk.ts";
+import { isFiller } from "./filler.ts";
+import { SECTOR_BYTES } from "./sector.ts";
+import { type Segment, segmentName, segmentSequence } from "./segment.ts";
+import { DamageError } from "./storage-error.ts";
+
+const MARKER = /^end-(\d+)-(\d+)-(.+)\.mark$/;
+
+export type MarkEnd = (end: Segment, done: OnDurable) => void;
+
+export function isEndMarker(name: string): boolean {
+  return MARKER.test(name);
+}
+
+/** Returns a function that moves the marker. Its calls must not overlap. */
+export function endMarkerOn(disk: Disk, incarnation: string): MarkEnd {
+  let current = disk.list().find(isEndMarker);
+  return ({ sequence, bytes }, done) => {
+    const previous = current;
+    current = `end-${sequence}-${bytes}-${incarnation}.mark`;
+    if (previous === undefined) disk.append(current, [], done);
+    else disk.rename(previous, current, done);
+  };
+}
+
+/** Throws DamageError if there is no log, or if the log ends before the marker. */
+export function requireLog(disk: ReadableDisk, incarnation: string): void {
+  const names = disk.list();
+  const sequences = names.flatMap((name) => segmentSequence(name) ?? []);
+  const isWritten = (sequence: number, offset: number): boolean => {
+    const sector = disk.read(segmentName(sequence), { offset, length: SECTOR_BYTES });
+    return sector.some((byte) => byte !== 0) && !isFiller(sector, sequence, offset);
+  };
+  // A segment that is empty or erased does not count, because it would pass for a new log.
+  const last = sequences.findLast((sequence) => isWritten(sequence, 0));
+  if (last === undefined) throw new DamageError("the log is missing or erased");
+  for (const name of names) {
+    const [, sequence, bytes, owner] = MARKER.exec(name) ?? [];
+    const marked = Number(sequence);
+    // The marker lags after a crash, and after a run of an earlier release.
+    if (owner !== incarnation || marked < last) continue;
+    if (marked === last && isWritten(last, Number(bytes) - SECTOR_BYTES)) continue;
+    throw new DamageError(
+      `the end of the log is missing: it had reached byte ${bytes} of ${segmentName(marked)}`,
+    );
+  }
+}
