@@ -6,6 +6,7 @@
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import { isIPv4 } from "node:net";
+import { isSafe } from "../net/listener/http-message.ts";
 import type { Gate } from "../service/gate.ts";
 import { HttpError } from "./errors.ts";
 
@@ -25,7 +26,6 @@ const LOCAL_HOSTS = ["localhost", "127.0.0.1", "[::1]"];
 /** Top-level domains that cannot be registered, so no public web page uses them. */
 const PRIVATE_DOMAINS: ReadonlySet<string> = new Set(["internal", "local", "localhost", "svc"]);
 const ANY = "*";
-const READS: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"]);
 const DNS_NAME_CHARS_MAX = 255;
 
 /** Matches origins that are safe to put in a header. Client URLs come from other nodes. */
@@ -79,7 +79,7 @@ export class Access {
     }
     if (isSameOrigin(headers) || isNavigation(request)) return null;
     const isAllowed = origin !== undefined && this.#isAllowed(origin);
-    if (!isAllowed && !(this.#origins.has(ANY) && READS.has(targetMethod(request)))) {
+    if (!isAllowed && !(this.#origins.has(ANY) && isSafe(targetMethod(request)))) {
       return originRefused(origin);
     }
     response.setHeader("access-control-allow-origin", isAllowed ? origin : ANY);
@@ -102,7 +102,7 @@ export class Access {
 
 /** Probes and metrics are exempt from the host check, because they expose no keys or values. */
 function isProbe({ method = "", url = "" }: IncomingMessage): boolean {
-  return READS.has(method) && /^\/((livez|readyz)(\/\w+)?|health|metrics)(\?|$)/.test(url);
+  return isSafe(method) && /^\/((livez|readyz)(\/\w+)?|health|metrics)(\?|$)/.test(url);
 }
 
 /** Whether the request is same-origin, or does not come from a web page. */

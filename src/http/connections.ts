@@ -36,6 +36,8 @@ export function handleParserError(
   socket: Socket,
   renderError: ErrorRenderer,
 ): void {
+  // Input after a request with `Connection: close` is ignored. Its response closes the connection.
+  if (error.code === "HPE_CLOSED_CONNECTION") return;
   if (!socket.writable || hasRequestInFlight(socket)) {
     socket.destroy();
     return;

@@ -39,7 +39,7 @@ export const clientServerLimits: ClientServerLimits = {
 export const WAIT_MAX_MS = 60_000;
 
 export const PIPELINE_LIMITS = {
-  /** In-flight requests per connection. Each response can take several MiB. */
+  /** In-flight reads per connection. Each response can take several MiB. */
   inFlightMax: 8,
   /** Queued requests per connection, far more than clients normally pipeline. */
   queuedPerConnectionMax: 256,

@@ -86,6 +86,8 @@ test("when memory is short, large headers are rejected and normal ones are serve
   const { status, body } = parseRaw(await (await put(LONG_LINE)).untilClosed());
   expect(status).toBe(503);
   expect(JSON.parse(body)).toMatchObject({ code: "OVERLOADED", outcome: "not_applied" });
+  // The write behind a refusal must not run, or the last one here would not create the key.
+  await (await put(`${LONG_LINE}\r\n${PUT}`)).untilClosed();
   expect(await (await put(MANY_LINES)).untilClosed()).toBe("");
   await (await put(`cookie: ${"c".repeat(3_000)}\r\n`)).until(/^HTTP\/1.1 201/);
 });
@@ -121,7 +123,7 @@ test("trailers, and a body that no route reads, are discarded", async () => {
   const requests = [];
   site.app.server.on("request", (request) => requests.push(request));
   const body = `${CHUNKED}5\r\nhello\r\n0\r\nx: y\r\n\r\n`;
-  await send(`${POLL}${body}POST /none HTTP/1.1\r\nhost: x\r\n${body}`);
+  await send(`${POLL}${body}GET /none HTTP/1.1\r\nhost: x\r\n${body}`);
   await eventually(() => expect(requests.map((each) => each.readableEnded)).toEqual([true, true]));
   expect(requests.flatMap((each) => each.rawTrailers)).toEqual([]);
 });
@@ -133,4 +135,14 @@ test("an upload that has failed keeps none of its body while the rest arrives", 
   for (let sent = 0; sent < 9; sent++) connection.send(chunk);
   await connection.until(/^HTTP\/1.1 413/);
   expect(memoryInUse() - before).toBeLessThan(4 * MIB);
+});
+
+test("a connection is not read further while large bodies wait for their turn", async () => {
+  const arrived = once(site.app.server, "request");
+  await send(`${POLL}\r\n${`${PUT}content-length: 9000\r\n\r\n${"x".repeat(9_000)}`.repeat(3)}`);
+  const [{ socket }] = await arrived;
+  await eventually(() => expect(service.watches.count).toBe(1));
+  await eventually(() => expect(socket.isPaused()).toBe(true));
+  await site.send("/v1/kv/k", { method: "PUT", body: "w" });
+  await opened[0].until(/"version":3/);
 });

@@ -118,8 +118,8 @@ export class Site {
     };
   }
 
-  listen(): Promise<number> {
-    this.#port ??= this.listener.listen({ host: "127.0.0.1", port: 0 });
+  listen(port = 0): Promise<number> {
+    this.#port ??= this.listener.listen({ host: "127.0.0.1", port });
     return this.#port;
   }
 

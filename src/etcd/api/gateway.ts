@@ -10,6 +10,7 @@ import type { RpcCaller } from "../../net/grpc/rpc.ts";
 import { Code, RpcError } from "../../net/grpc/status.ts";
 import { commonNameOf } from "../../lib/node-tls.ts";
 import { Client } from "../../net/listener/client.ts";
+import { hasBodyWithin } from "../../net/listener/http-message.ts";
 import { INLINE_WORK_BYTES } from "../../net/request/limits.ts";
 import type { RequestScope } from "../../net/request/scope.ts";
 import type { CallDeps, CallTarget } from "./call.ts";
@@ -150,7 +151,8 @@ function handle(
       throw new RpcError(Code.invalidArgument, `invalid grpc-timeout: ${timeout}`);
     }
     call.endAtDeadline();
-    if (requests !== null && !isSmall(request)) return requests.read(request, bytesMax);
+    if (requests !== null && !hasBodyWithin(request, INLINE_WORK_BYTES))
+      return requests.read(request, bytesMax);
     const body = await target.receiveBody(request, scope, bytesMax);
     if (body instanceof Error) throw bodyError(body);
     if (requests !== null) return requests.readWhole(body);
@@ -177,12 +179,6 @@ function callerOf(request: IncomingMessage): RpcCaller {
 function headerOf({ headers }: IncomingMessage, name: string): string | undefined {
   const value = headers[name];
   return Array.isArray(value) ? value[0] : value;
-}
-
-function isSmall({ headers }: IncomingMessage): boolean {
-  return (
-    !("transfer-encoding" in headers) && Number(headers["content-length"] ?? 0) <= INLINE_WORK_BYTES
-  );
 }
 
 function bodyError({ code, message }: Error & { readonly code: string }): RpcError {

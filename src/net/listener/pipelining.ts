@@ -5,7 +5,8 @@
  *   heartbeats for seconds, so reading pauses when the iteration's time budget is spent.
  * - A client may send more requests before the first response (pipelining). Only a few of them run
  *   at once, because a few kilobytes can request gigabytes. While more are queued, the connection
- *   is not read.
+ *   is not read. Only reads run in parallel, so that requests take effect in their order
+ *   (RFC 9112, section 9.3.2).
  */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
@@ -13,6 +14,7 @@ import type { Scheduler } from "../../lib/scheduler.ts";
 import { FairShares } from "../../lib/fair-shares.ts";
 import { HiddenField } from "../../lib/hidden-field.ts";
 import { TransientSet } from "../../lib/transient-map.ts";
+import { hasBodyWithin, isSafe } from "./http-message.ts";
 import { Client, guardConnection } from "./client.ts";
 import { stopParser } from "./node-internals.ts";
 
@@ -44,15 +46,15 @@ export function limitReading(server: Server, scheduler: TimeBudget): () => void 
 }
 
 export interface PipelineLimits {
-  /** How many requests of one connection run concurrently. The others wait. */
+  /** How many reads of one connection run concurrently. The others wait. */
   readonly inFlightMax: number;
   /**
-   * The limits on waiting requests, per connection and in total. Node.js parses all requests in
+   * The limits on requests beyond that, per connection and in total. Node.js parses all requests in
    * each 64 KiB read, so a connection that exceeds a limit is closed.
    */
   readonly queuedPerConnectionMax: number;
   readonly waitingMax: number;
-  /** Called when a request arrives. Returns false if it has refused the request. */
+  /** Called when a request arrives. Returns false if it is closing the connection instead. */
   readonly admit?: (response: ServerResponse) => boolean;
 }
 
@@ -70,8 +72,8 @@ export function limitPipelines(
   const begin = (response: ServerResponse) => handle?.call(server, response.req, response);
   const context = { ...limits, scheduler, waiting: new FairShares(limits.waitingMax), begin };
   server.on("request", (request, response) => {
-    if (limits.admit?.(response) === false) return;
     const { socket } = request;
+    if (!socket.writable || limits.admit?.(response) === false) return stopParser(socket);
     let pipeline = pipelines.get(socket);
     if (pipeline === undefined) {
       pipeline = new Pipeline(socket, context);
@@ -89,6 +91,9 @@ interface PipelineContext extends PipelineLimits {
   readonly begin: (response: ServerResponse) => void;
 }
 
+/** Waiting bodies are not charged to the memory budget. Several of these are less than one read. */
+const SMALL_BODY_BYTES = 4 * 1024;
+
 /** The pending requests of one connection. */
 class Pipeline {
   readonly #socket: Socket;
@@ -96,10 +101,15 @@ class Pipeline {
   readonly #context: PipelineContext;
   readonly #waiting: ServerResponse[] = [];
   #inFlight = 0;
+  /** Whether the requests in flight are reads. Any other request runs alone. */
+  #isReading = true;
+  /** How many of the waiting requests count against the limits. */
+  #excess = 0;
+  #isPaused = false;
   #isNextScheduled = false;
   readonly #leave = () => {
     this.#inFlight -= 1;
-    if (this.#socket.destroyed) this.#dropQueued();
+    if (!this.#socket.writable) this.#dropQueued();
     else this.#scheduleNext();
   };
   /** Node.js resumes a connection after each request, so it must be paused again. */
@@ -117,34 +127,48 @@ class Pipeline {
   enter(response: ServerResponse): void {
     const { scheduler, inFlightMax, queuedPerConnectionMax, waiting } = this.#context;
     const ahead = this.#waiting.length;
-    if (ahead === 0 && this.#inFlight < inFlightMax && scheduler.mayStart()) {
-      return this.#begin(response);
-    }
-    if (ahead > queuedPerConnectionMax || (ahead > 0 && !waiting.hasRoom(this.#address))) {
-      return abortConnection(this.#socket);
+    if (ahead === 0 && this.#mayRun(response) && scheduler.mayStart()) return this.#begin(response);
+    const isExcess = ahead > 0 && ahead + this.#inFlight > inFlightMax;
+    if (isExcess) {
+      const hasRoom = this.#excess < queuedPerConnectionMax && waiting.hasRoom(this.#address);
+      if (!hasRoom) return abortConnection(this.#socket);
+      waiting.take(this.#address);
+      this.#excess += 1;
     }
     this.#waiting.push(response);
-    if (ahead > 0) waiting.take(this.#address);
-    // With only one waiting request, keep reading, so that a disconnect is detected.
-    if (ahead === 1) this.#socket.on("resume", this.#stayPaused).pause();
+    // While the waiting requests hold little memory, keep reading, to detect a disconnect.
+    if (isExcess || (ahead > 0 && !hasBodyWithin(response.req, SMALL_BODY_BYTES)))
+      this.#setPaused(true);
     this.#scheduleNext();
+  }
+
+  #mayRun({ req }: ServerResponse): boolean {
+    if (this.#inFlight === 0) return true;
+    return this.#isReading && isSafe(req.method) && this.#inFlight < this.#context.inFlightMax;
+  }
+
+  #setPaused(isPaused: boolean): void {
+    if (isPaused === this.#isPaused) return;
+    this.#isPaused = isPaused;
+    if (isPaused) this.#socket.on("resume", this.#stayPaused).pause();
+    else this.#socket.off("resume", this.#stayPaused).resume();
   }
 
   /** Begins the request that has waited longest. */
   #beginNext(): void {
     this.#isNextScheduled = false;
-    // The client is gone, so its waiting requests are dropped.
-    if (this.#socket.destroyed) return this.#dropQueued();
+    // The client is gone, or a response has closed the connection (RFC 9112, section 9.6).
+    if (!this.#socket.writable) return this.#dropQueued();
     const next = this.#waiting.shift();
-    const { length } = this.#waiting;
-    if (length > 0) this.#context.waiting.release(this.#address);
-    if (length === 1) this.#socket.off("resume", this.#stayPaused).resume();
+    this.#release(Math.min(this.#excess, 1));
+    if (this.#waiting.length <= 1) this.#setPaused(false);
     if (next !== undefined) this.#begin(next);
     this.#scheduleNext();
   }
 
   #begin(response: ServerResponse): void {
     this.#inFlight += 1;
+    this.#isReading = isSafe(response.req.method);
     // The event fires only once, and `on` is faster than `once`.
     response.on("close", this.#leave);
     guardConnection(this.#context.scheduler.guard, this.#socket, () =>
@@ -155,21 +179,25 @@ class Pipeline {
   }
 
   #scheduleNext(): void {
-    const { inFlightMax, scheduler } = this.#context;
-    if (this.#isNextScheduled || this.#waiting.length === 0 || this.#inFlight >= inFlightMax)
-      return;
+    const next = this.#waiting[0];
+    if (this.#isNextScheduled || next === undefined || !this.#mayRun(next)) return;
     // Starts one request per slice, so that connections are served round-robin.
     this.#isNextScheduled = true;
-    scheduler.deferStart("a request that has waited", () => this.#beginNext());
+    this.#context.scheduler.deferStart("a request that has waited", () => this.#beginNext());
   }
 
   /**
-   * Frees the queue slots only after the socket closes, so that a connection cannot refill them
+   * Frees the queue slots only once the socket is closing, so that a connection cannot refill them
    * within one event loop iteration.
    */
   #dropQueued(): void {
-    const { length } = this.#waiting.splice(0);
-    if (length > 1) this.#context.waiting.release(this.#address, length - 1);
+    this.#waiting.length = 0;
+    this.#release(this.#excess);
+  }
+
+  #release(count: number): void {
+    this.#excess -= count;
+    if (count > 0) this.#context.waiting.release(this.#address, count);
   }
 }
 

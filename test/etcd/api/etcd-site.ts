@@ -8,6 +8,7 @@ import { addGateway } from "../../../src/etcd/api/gateway.ts";
 import { GrpcServer, messageBytesFor } from "../../../src/net/grpc/server.ts";
 import { Site } from "../../http/site.ts";
 import { Lab, type LabOptions } from "../../service/lab.ts";
+import { freePorts } from "../../support/ports.ts";
 import { rpcMethodsOf } from "../../../src/etcd/api/call.ts";
 
 const HOST = "127.0.0.1";
@@ -63,9 +64,9 @@ async function serveEtcd(
     ...gateway,
     gate,
     receiveBody,
-    metrics: async () => new Uint8Array(),
+    metrics: async () => Buffer.from("up 1\n".repeat(1_000)),
   });
-  const port = await site.listen();
+  const port = await site.listen(...(await freePorts(1)));
   return {
     service: node.service,
     site,

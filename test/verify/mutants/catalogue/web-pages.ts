@@ -23,7 +23,7 @@ export const webPages: readonly Mutation[] = [
     edits: [
       {
         file: access,
-        from: "if (!isAllowed && !(this.#origins.has(ANY) && READS.has(targetMethod(request)))) {",
+        from: "if (!isAllowed && !(this.#origins.has(ANY) && isSafe(targetMethod(request)))) {",
         to: "if (!isAllowed && !this.#origins.has(ANY)) {",
       },
     ],
