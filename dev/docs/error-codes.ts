@@ -60,6 +60,7 @@ const MEANINGS: Readonly<Record<Code, string>> = {
   TOO_MANY_WATCHERS: "There are too many watches.",
   HEADERS_TOO_LARGE: "The headers are too large.",
   INTERNAL: "The request hit a bug, which is logged.",
+  NOT_IMPLEMENTED: "`Transfer-Encoding` has a coding besides `chunked`.",
   NO_LEADER: "No leader is available.",
   NOT_LEADER: "This node is not the leader, and forwarding was disabled.",
   NOT_READY: "The node cannot serve requests yet.",

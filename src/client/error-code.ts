@@ -28,6 +28,7 @@ type ServerErrorCode =
   | "IMPORT_IN_PROGRESS"
   | "INCOMPLETE_BODY"
   | "INTERNAL"
+  | "NOT_IMPLEMENTED"
   | "INVALID_JSON"
   | "INVALID_KEY"
   | "INVALID_PARAM"

@@ -29,6 +29,8 @@ export function bodyReceiver(defaultLimit: number, onRead: () => void): ReceiveB
   return (request, scope, limit = defaultLimit) => {
     const declared = Number(request.headers["content-length"] ?? 0);
     if (declared > limit) return Promise.resolve(tooLarge(limit));
+    // A request without a body may have ended before it was handled, and emits no more events.
+    if (request.readableEnded) return Promise.resolve(Buffer.alloc(0));
     return new Promise((resolve) => {
       const chunks: Buffer[] = [];
       let length = 0;

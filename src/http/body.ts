@@ -7,7 +7,7 @@ import { checkJsonLimits } from "../lib/json-scanner.ts";
 import { InputError, toUtf8 } from "../lib/node-text.ts";
 import { type ErrorCode, ServiceError } from "../net/request/errors.ts";
 import { HttpError, isFailure } from "./errors.ts";
-import { invalidParam } from "./request.ts";
+import { invalidParam, valuesOf } from "./request.ts";
 
 const JSON_TYPE = "application/json";
 /** A body of one of these types is stored as the value, byte for byte. */
@@ -24,7 +24,7 @@ export function jsonFields({ headers, body }: FastifyRequest, errorHint?: string
   const bytes = bytesIn(body);
   try {
     if (!isOneOf([JSON_TYPE], headers["content-type"])) throw wrongType([JSON_TYPE]);
-    checkEncoding(headers);
+    checkWhole(headers, bytes);
     return parseObject(bytes);
   } catch (error) {
     if (errorHint === undefined || !(error instanceof HttpError)) throw error;
@@ -36,15 +36,19 @@ export function jsonFields({ headers, body }: FastifyRequest, errorHint?: string
  * Returns the body if it is a raw value, or null if it is JSON. `curl -T` sends files by PUT
  * without a content type, so such a body is raw even if the file contains JSON.
  */
-export function rawBytes({ method, headers, body }: FastifyRequest): Uint8Array | null {
+export function rawBytes({ method, headers, body, raw }: FastifyRequest): Uint8Array | null {
   const type = headers["content-type"];
   const isFile = type === undefined && method === "PUT" && bytesIn(body).length > 0;
-  if (isFile || (type !== undefined && isOneOf(BYTES_TYPES, type))) {
-    checkEncoding(headers);
+  if (isFile || (type !== undefined && isRaw(type) && valuesOf(raw, "content-type").every(isRaw))) {
+    checkWhole(headers, bytesIn(body));
     return bytesIn(body);
   }
   if (!isOneOf([JSON_TYPE], type)) throw wrongType([JSON_TYPE, ...BYTES_TYPES]);
   return null;
+}
+
+function isRaw(type: string): boolean {
+  return isOneOf(BYTES_TYPES, type);
 }
 
 export function hasBody({ body }: FastifyRequest): boolean {
@@ -150,8 +154,13 @@ function isOneOf(types: readonly string[], contentType: string | undefined): boo
   return charset === undefined || known.test(charset);
 }
 
-/** Refuses compressed bodies, as the compressed bytes would become the value. */
-function checkEncoding({ "content-encoding": encoding }: IncomingHttpHeaders): void {
+/** Refuses partial and compressed bodies, as their bytes would become the value. */
+function checkWhole(headers: IncomingHttpHeaders, { length }: Buffer): void {
+  const { "content-range": range, "content-encoding": encoding } = headers;
+  // `curl -T FILE -C -` sends the whole file as a range.
+  if (range !== undefined && range !== `bytes 0-${length - 1}/${length}`) {
+    throw new ServiceError("INVALID_REQUEST", "send the whole value, without Content-Range");
+  }
   if (encoding === undefined || encoding === "identity") return;
   throw new HttpError("UNSUPPORTED_MEDIA_TYPE", "send a body without a content encoding");
 }

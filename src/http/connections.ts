@@ -52,6 +52,7 @@ export function rawErrorResponse(error: Failure, renderError: ErrorRenderer): st
   const head = [
     `HTTP/1.1 ${status} ${REASONS[status] ?? ""}`,
     ...Object.entries(headers).map(([name, value]) => `${name}: ${value}`),
+    `date: ${new Date().toUTCString()}`,
     "connection: close",
   ];
   return `${head.join("\r\n")}\r\n\r\n${body}`;

@@ -26,6 +26,7 @@ const HTTP_STATUS = {
   EXPECTATION_FAILED: 417,
   HOST_NOT_ALLOWED: 421,
   HEADERS_TOO_LARGE: 431,
+  NOT_IMPLEMENTED: 501,
 } as const;
 
 /** The code of an error of this API. */

@@ -53,6 +53,8 @@ export const PATH_KEY_BYTES_MAX = 1_024;
 export const URL_CHARS_MAX = 8_192;
 /** The size of all header lines of a request, including the URL. */
 export const HEADER_BYTES_MAX = 16 * 1024;
+/** Node.js drops the headers after the thousandth, and one of them could be a condition. */
+export const HEADER_LINES_MAX = 1_000;
 /**
  * The largest JSON body, and so the largest transaction. A value of 1 MiB fits even if JSON writes
  * each of its bytes as `\u0000`.

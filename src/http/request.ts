@@ -1,6 +1,6 @@
 /** Reads the URL and the headers of a request: key, parameters and conditions. */
 import { isUtf8 } from "node:buffer";
-import type { IncomingHttpHeaders } from "node:http";
+import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { unescape } from "node:querystring";
 import type { FastifyRequest } from "fastify";
 import { z } from "zod";
@@ -23,21 +23,21 @@ import { ERROR_CHARS_MAX, PATH_KEY_BYTES_MAX, WAIT_MAX_MS } from "./limits.ts";
 import type { Millis } from "../lib/clock.ts";
 import { TIMEOUT_MAX_MS } from "../lib/timeouts.ts";
 
-/** Returns the raw URL, neither decoded nor normalized. */
+/** Returns the path and query, neither decoded nor normalized. */
 export function urlOf({ raw }: FastifyRequest): string {
   return raw.url ?? "/"; // Always set on a server's requests.
 }
 
-/** Returns the path and query. Proxies may send an absolute URL. */
-export function pathAndQueryOf(url: string): string {
-  return url.startsWith("/") ? url : url.replace(/^[a-z]+:\/\/[^/?#]*/i, "");
-}
-
 /** The path without the query. */
 export function pathOf(url: string): string {
-  const path = pathAndQueryOf(url);
-  const query = path.indexOf("?");
-  return query === -1 ? path : path.slice(0, query);
+  const query = url.indexOf("?");
+  return query === -1 ? url : url.slice(0, query);
+}
+
+/** All values of a header. Node.js keeps only the first of a header that must not be repeated. */
+export function valuesOf({ rawHeaders }: IncomingMessage, name: string): string[] {
+  const isWanted = (given = "") => given.length === name.length && given.toLowerCase() === name;
+  return rawHeaders.filter((_, at) => at % 2 === 1 && isWanted(rawHeaders[at - 1]));
 }
 
 /** A path that needs no decoding. */
@@ -143,7 +143,7 @@ const AUDITED_PATH_MAX = 128;
 
 /** Describes a request that is refused before its route has parsed it, for the audit log. */
 function attemptOf(request: FastifyRequest): AuditAction {
-  const url = pathAndQueryOf(urlOf(request));
+  const url = urlOf(request);
   const path = pathOf(url);
   const { method } = request;
   const query = new URLSearchParams(url.slice(path.length));

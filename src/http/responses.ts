@@ -8,7 +8,7 @@ import type { Gate } from "../service/gate.ts";
 import type { Expiry, ReadResult, WithExpiry } from "../service/reads.ts";
 import { type Failure, type Headers, HttpError, STATUS_CODES } from "./errors.ts";
 import { LargeJson } from "./incremental-json.ts";
-import { acceptsEvents, pathAndQueryOf, pathOf, urlOf } from "./request.ts";
+import { acceptsEvents, pathOf, urlOf } from "./request.ts";
 import { PIECE_BYTES, INLINE_WORK_BYTES, workingMemoryBytes } from "../net/request/limits.ts";
 import type { LargeBody } from "../net/request/response-stream.ts";
 import type { RequestScope } from "../net/request/scope.ts";
@@ -274,7 +274,7 @@ function leaderRedirect(
   request: FastifyRequest,
 ): Omit<HttpResponse, "body"> | null {
   if (leaderUrl === null) return null;
-  return { status: 307, headers: { location: `${leaderUrl}${pathAndQueryOf(urlOf(request))}` } };
+  return { status: 307, headers: { location: `${leaderUrl}${urlOf(request)}` } };
 }
 
 /** Returns the metadata headers of a key. Pass null for a key that does not exist. */

@@ -24,6 +24,7 @@ import {
   PIPELINE_LIMITS,
   URL_CHARS_MAX,
 } from "./limits.ts";
+import { checkMessage, toOriginForm } from "./message-checks.ts";
 import { pathOf, urlOf } from "./request.ts";
 import { Responder } from "./responses.ts";
 import {
@@ -79,7 +80,7 @@ export interface ClientServerOptions {
   readonly statsOf: (method: string, route: string) => RequestStats;
 }
 
-/** Responds to a request that the access rules forbid, and returns whether it did. */
+/** Responds to a malformed or forbidden request, and returns whether it did. */
 type IsRefused = (request: FastifyRequest, reply: FastifyReply) => boolean;
 
 export interface ClientServer {
@@ -102,7 +103,8 @@ export function createClientServer(options: ClientServerOptions): ClientServer {
   const renderError = (error: Failure) => responder.renderError(error, nextId());
   const access = new Access(options.access, () => memberOrigins(gate));
   const isRefused: IsRefused = (request, reply) => {
-    const error = tlsRefusal(request.raw) ?? access.check(request.raw, reply.raw);
+    const { raw } = request;
+    const error = checkMessage(raw) ?? tlsRefusal(raw) ?? access.check(raw, reply.raw);
     if (error === null) return false;
     const render = () => responder.renderError(error, request.id);
     refuseRequest(reply.hijack().raw, error, render);
@@ -205,7 +207,8 @@ function fastifyOptions(limits: ClientServerLimits) {
     // During shutdown, the routes send their own JSON errors.
     return503OnClosing: false,
     routerOptions: { maxParamLength: URL_CHARS_MAX },
-    rewriteUrl: ({ url = "/" }: IncomingMessage) => {
+    rewriteUrl: (request: IncomingMessage) => {
+      const url = toOriginForm(request);
       if (url === "/docs/" || url === "/ui/") return url.slice(0, -1);
       // Before etcd 3.4, the gateway's prefix was /v3beta. Old clients still use it.
       return url.startsWith("/v3beta/") ? url.replace("/v3beta/", "/v3/") : url;
@@ -217,7 +220,7 @@ function fastifyOptions(limits: ClientServerLimits) {
       maxHeaderSize: HEADER_BYTES_MAX,
       // Skip the stream events of requests without a body, which have no listeners.
       optimizeEmptyRequests: true,
-      // `checkHttp11Headers` checks this instead, so that the error is JSON.
+      // `checkMessage` checks this instead, so that the error is JSON.
       requireHostHeader: false,
     },
   };
@@ -277,8 +280,13 @@ function checkRequests(app: FastifyInstance, responder: Responder, isRefused: Is
       const text = `a URL has at most ${URL_CHARS_MAX} characters`;
       return done(new HttpError("URL_TOO_LONG", text));
     }
-    const problem = request.raw.httpVersion === "1.1" ? checkHttp11Headers(request.raw) : null;
-    if (problem !== null) return done(problem);
+    const { headers, httpVersion } = request.raw;
+    if (headers.expect !== undefined && !/^(100-continue|[\s,])*$/i.test(headers.expect)) {
+      const text = "the Expect header supports only 100-continue";
+      return done(new HttpError("EXPECTATION_FAILED", text));
+    }
+    // With `TE: chunked`, Node.js would send chunks to an HTTP/1.0 client.
+    if (httpVersion === "1.0") reply.raw.useChunkedEncodingByDefault = false;
     if (!request.is404) return done();
     const allowed = methodsFor(methods, pathOf(url));
     if (request.method !== "OPTIONS" && allowed === null) return done(noRoute());
@@ -293,13 +301,6 @@ function checkRequests(app: FastifyInstance, responder: Responder, isRefused: Is
       ),
     );
   });
-}
-
-/** Checks the `Host` and `Expect` rules of HTTP/1.1. Returns null if the request is valid. */
-function checkHttp11Headers({ headers: { host, expect } }: IncomingMessage): Failure | null {
-  if (host === undefined) return new ServiceError("INVALID_REQUEST", "the Host header is missing");
-  if (expect === undefined || /\b100-continue\b/i.test(expect)) return null;
-  return new HttpError("EXPECTATION_FAILED", "the Expect header supports only 100-continue");
 }
 
 /** Returns the `Allow` header for a path, or null if no route matches. */

@@ -59,6 +59,7 @@ const TABLE: Readonly<Record<number, readonly Code[]>> = {
   429: ["TOO_MANY_WATCHERS", "TOO_MANY_REQUESTS"],
   431: ["HEADERS_TOO_LARGE"],
   500: ["INTERNAL"],
+  501: ["NOT_IMPLEMENTED"],
   503: [
     "NO_LEADER",
     "NOT_LEADER",
@@ -103,6 +104,7 @@ const HTTP_ONLY: ReadonlySet<Code> = new Set<Code>([
   "EXPECTATION_FAILED",
   "HOST_NOT_ALLOWED",
   "HEADERS_TOO_LARGE",
+  "NOT_IMPLEMENTED",
 ]);
 
 test.each(Object.keys(STATUS_CODES) as Code[])(

@@ -8,7 +8,6 @@ import { QuorateClient } from "../../src/client/index.ts";
 import { clientServerLimits } from "../../src/http/limits.ts";
 import { FairShares } from "../../src/lib/fair-shares.ts";
 import { TIMEOUT_MAX_MS } from "../../src/lib/timeouts.ts";
-import { pathAndQueryOf } from "../../src/http/request.ts";
 import type { Lab } from "../service/lab.ts";
 import { parseRaw, Site } from "./site.ts";
 import { eventually } from "../support/until.ts";
@@ -89,12 +88,6 @@ test("an h2c upgrade offer, as Java's client sends it, is ignored", async () => 
   connection.send(`${GET}connection: close\r\n\r\n`);
   const text = await connection.untilClosed();
   expect(text.match(/HTTP\/1\.1 200 OK/gm)).toHaveLength(3);
-});
-
-test("a redirect keeps the path and query of an absolute URL", () => {
-  for (const origin of ["", "http://x:1", "HTTPS://kv.example.org"]) {
-    expect(pathAndQueryOf(`${origin}/keys/a//b?timeout=1s`)).toBe("/keys/a//b?timeout=1s");
-  }
 });
 
 describe("HTTP/1.0, as sent by older nginx", () => {

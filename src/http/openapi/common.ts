@@ -25,6 +25,7 @@ export const COMMON_ERRORS: readonly Code[] = [
   "EXPECTATION_FAILED",
   "HEADERS_TOO_LARGE",
   "INTERNAL",
+  "NOT_IMPLEMENTED",
 ];
 
 /** The errors of routes that require a user when authentication is enabled. */

@@ -16,8 +16,8 @@ import { guardConnection } from "./client.ts";
 
 const CRLF = "\r\n";
 const CONTINUE = encodeFields([[":status", "100"]]);
-/** `host` and `cookie` are written separately. With `te`, Node.js would chunk the response. */
-const OMITTED: ReadonlySet<string> = new Set(["host", "te", "expect", "cookie"]);
+/** These fields are written separately. */
+const OMITTED: ReadonlySet<string> = new Set(["host", "cookie"]);
 /** An upload's window grows with the bytes that the server has consumed, up to this size. */
 const WINDOW_BYTES_MAX = 1024 * 1024;
 
@@ -36,7 +36,7 @@ export function socketForStream(
   return socket;
 }
 
-class StreamSocket extends Duplex {
+export class StreamSocket extends Duplex {
   readonly remoteAddress: string | undefined;
   readonly #stream: Stream;
   readonly #guard: RequestGuard;
@@ -75,7 +75,8 @@ class StreamSocket extends Duplex {
         if (!this.#hasEnded) scheduler.defer("a cancelled request", () => this.destroy());
       },
     };
-    if (headerValue(stream.head, "expect") === "100-continue") stream.sendHeaders(CONTINUE);
+    if (/100-continue/i.test(headerValue(stream.head, "expect") ?? ""))
+      stream.sendHeaders(CONTINUE);
     this.push(this.#requestHead(), "latin1");
     this.once("finish", () => this.destroy());
   }
