@@ -18,6 +18,7 @@ import { parseCredentials } from "../service/auth/credentials.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import type { KvService } from "../service/kv-service.ts";
 import { Client } from "../net/listener/client.ts";
+import { weightOf } from "../net/listener/http-message.ts";
 import { noRoute } from "./errors.ts";
 import { ERROR_CHARS_MAX, PATH_KEY_BYTES_MAX, WAIT_MAX_MS } from "./limits.ts";
 import type { Millis } from "../lib/clock.ts";
@@ -216,12 +217,13 @@ function idempotencyKeyOf(headers: IncomingHttpHeaders, isChecked: boolean): str
 
 /** Whether the client wants a stream of events. */
 export function acceptsEvents({ accept }: IncomingHttpHeaders): boolean {
-  return accept?.toLowerCase().includes("text/event-stream") === true;
+  const weight = weightOf("text/event-stream", accept);
+  return weight > 0 && weight >= weightOf("application/json", accept);
 }
 
 /** Whether the client wants the bytes of a value, and not JSON. */
-export function acceptsOnlyBytes({ accept = "" }: IncomingHttpHeaders): boolean {
-  return /application\/octet-stream/i.test(accept) && !/application\/json/i.test(accept);
+export function acceptsOnlyBytes({ accept }: IncomingHttpHeaders): boolean {
+  return weightOf("application/octet-stream", accept) > 0 && !weightOf("application/json", accept);
 }
 
 /** The time in `Prefer: wait=<seconds>` (RFC 7240); 0 if it is missing or malformed. */

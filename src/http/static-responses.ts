@@ -2,6 +2,7 @@
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import type { FastifyRequest } from "fastify";
+import { weightOf } from "../net/listener/http-message.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import { readAsset } from "./asset-files.ts";
 import { asFailure, noRoute } from "./errors.ts";
@@ -42,7 +43,8 @@ type Serve = (request: FastifyRequest) => Promise<Document>;
 export function documentHandler(make: () => Promise<Document>): Serve {
   const document = once(make);
   const compressed = once(async () => compress(await document()));
-  return (request) => (acceptsGzip(request) ? compressed() : document());
+  return ({ headers }) =>
+    weightOf("gzip", headers["accept-encoding"]) > 0 ? compressed() : document();
 }
 
 /** Returns a handler for a static file. It responds with 404 if the file does not exist. */
@@ -91,10 +93,6 @@ function once<Made>(make: () => Promise<Made>): () => Promise<Made> {
 
 const GZIP_BYTES_MIN = 1_400; // Smaller bodies fit into one packet anyway.
 const gzipAsync = promisify(gzip);
-
-function acceptsGzip({ headers }: FastifyRequest): boolean {
-  return /\bgzip\b(?!\s*;\s*q=0(\.0*)?\s*(,|$))/i.test(headers["accept-encoding"] ?? "");
-}
 
 /** The result is cached, because gzip shares the thread pool with writes to the WAL. */
 async function compress(document: Document): Promise<Document> {

@@ -1,5 +1,7 @@
 /** etcd's HTTP monitoring routes. The HTTP API itself serves `/livez` and `/readyz`. */
+import { constants, gzipSync } from "node:zlib";
 import type { FastifyInstance } from "fastify";
+import { weightOf } from "../../net/listener/http-message.ts";
 import type { Gate } from "../../service/gate.ts";
 import { PROBE_CHECKS } from "../../service/health.ts";
 
@@ -13,8 +15,15 @@ export function addMonitoringRoutes(
   app: FastifyInstance,
   { gate, metrics }: MonitoringRoutesOptions,
 ): void {
-  app.get("/metrics", async (_request, reply) => {
-    return reply.type("text/plain; version=0.0.4").send(await metrics());
+  // Scrapes that share a text also share its compression.
+  const compressed = new WeakMap<Uint8Array, Uint8Array>();
+  app.get("/metrics", async ({ headers }, reply) => {
+    const text = await metrics();
+    reply.type("text/plain; version=0.0.4").header("vary", "Origin, Accept-Encoding");
+    if (!weightOf("gzip", headers["accept-encoding"])) return reply.send(text);
+    const body = compressed.get(text) ?? gzipSync(text, { level: constants.Z_BEST_SPEED });
+    compressed.set(text, body);
+    return reply.header("content-encoding", "gzip").send(body);
   });
   app.get("/health", async ({ url }, reply) => {
     const { status, body } = await gate.health.etcdHealth(url);

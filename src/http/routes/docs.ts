@@ -2,6 +2,7 @@
  * Serves the OpenAPI document, and a page that shows it. The page loads nothing from other servers.
  */
 import { z } from "zod";
+import { weightOf } from "../../net/listener/http-message.ts";
 import {
   assetHandler,
   documentHandler,
@@ -60,7 +61,7 @@ const routes: readonly NodeRoute[] = [
       302: { description: "browsers are redirected to /ui", headers: ["Location"], content: {} },
     },
     handle({ headers: { accept } }) {
-      const isBrowser = accept?.includes("text/html") === true;
+      const isBrowser = weightOf("text/html", accept) > 0;
       if (isBrowser) return { status: 302, headers: { location: "ui" }, body: null };
       return { status: 200, headers: TEXT, body: ROUTES };
     },

@@ -10,3 +10,14 @@ export function isSafe(method: string | undefined): boolean {
 export function hasBodyWithin({ headers }: IncomingMessage, bytesMax: number): boolean {
   return !("transfer-encoding" in headers) && Number(headers["content-length"] ?? 0) <= bytesMax;
 }
+
+/**
+ * The weight that `Accept` or `Accept-Encoding` gives to a name. It is 0 if the name is refused or
+ * not listed. Wildcards do not count, because they ask for the default.
+ */
+export function weightOf(name: string, header = ""): number {
+  const list = header.toLowerCase();
+  if (!list.includes(name)) return 0;
+  const item = list.split(",").find((each) => each.split(";")[0]?.trim() === name);
+  return item === undefined ? 0 : Number(/;\s*q=([\d.]+)/.exec(item)?.[1] ?? 1);
+}
