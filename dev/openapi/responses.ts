@@ -86,6 +86,7 @@ function failure(
 ): DescribedResponse {
   const headerNames = new Set<ResponseHeader>(NODE_HEADERS);
   if (status === 307) headerNames.add("Location");
+  if (status === 401) headerNames.add("WWW-Authenticate");
   if (status === 429 || status === 503) headerNames.add("Retry-After");
   const isNamed = asked.includes("Idempotency-Key");
   if (isNamed && codes.some((code) => REPLAYED_ERRORS.has(code)))

@@ -3,6 +3,7 @@ import type { ServerResponse } from "node:http";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import type { SuccessResult } from "../core/kv/commands/result.ts";
 import type { Metadata } from "../core/kv/mvcc/version.ts";
+import { TOKEN_CHALLENGE } from "../net/listener/http-message.ts";
 import { NotLeaderError, ServiceError } from "../net/request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Expiry, ReadResult, WithExpiry } from "../service/reads.ts";
@@ -117,6 +118,8 @@ export class Responder {
     if (isTransient(error) && request.method === "GET" && acceptsEvents(request.headers)) {
       return this.write(request, reply, errorEvent(error, body));
     }
+    if (STATUS_CODES[error.code] === 401)
+      reply.raw.setHeader("www-authenticate", challenge(request));
     const moved = error instanceof NotLeaderError ? leaderRedirect(error, request) : null;
     this.write(request, reply, { ...(moved ?? statusOf(error)), body });
   }
@@ -266,6 +269,18 @@ function statusOf(error: Failure): Omit<HttpResponse, "body"> {
       ...(error instanceof HttpError && error.headers),
     },
   };
+}
+
+/** Browsers send the first only over TLS or to localhost, the others from a page or to open one. */
+const BROWSER_HEADERS = ["sec-fetch-site", "origin", "referer", "upgrade-insecure-requests"];
+
+/**
+ * Many clients send a password only after a Basic challenge. A browser would open its own dialog,
+ * and keep sending the password after the user has signed out of the console.
+ */
+function challenge({ headers }: FastifyRequest): string {
+  if (BROWSER_HEADERS.some((name) => name in headers)) return TOKEN_CHALLENGE;
+  return `Basic realm="quorate", charset="UTF-8", ${TOKEN_CHALLENGE}`;
 }
 
 /** Redirects to the leader with 307, which keeps the body. Returns null if its URL is unknown. */

@@ -5,6 +5,7 @@ import type { Traffic } from "../../net/grpc/call.ts";
 import type { RpcCaller, RpcTransport } from "../../net/grpc/rpc.ts";
 import { Code, type RpcError } from "../../net/grpc/status.ts";
 import { abortResponse, onResponseClosed } from "../../net/listener/client.ts";
+import { TOKEN_CHALLENGE } from "../../net/listener/http-message.ts";
 import {
   UNRESERVED_BYTES_MAX,
   WINDOW_BYTES,
@@ -204,6 +205,7 @@ export class JsonTransport implements RpcTransport {
 
   #begin(status: number, length?: number, type = "application/json"): void {
     if (this.#response.headersSent) return;
+    if (status === 401) this.#response.setHeader("www-authenticate", TOKEN_CHALLENGE);
     const sized = length === undefined ? {} : { "content-length": length };
     this.#response.writeHead(status, { "content-type": type, ...sized });
   }

@@ -41,6 +41,8 @@ export async function send(path, options = {}) {
   const credentials = authorization ?? (session && `Bearer ${session.token}`);
   const response = await fetch(origin + path, {
     method,
+    // A node recognizes a page by its Referer, and then avoids the browser's password dialog.
+    referrerPolicy: "origin",
     headers: {
       ...(credentials && { authorization: credentials }),
       ...(body !== undefined && { "content-type": "application/json" }),

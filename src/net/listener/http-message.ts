@@ -1,6 +1,9 @@
 /** The rules of HTTP messages (RFC 9110) that both APIs need. */
 import type { IncomingMessage } from "node:http";
 
+/** The `WWW-Authenticate` header that asks for a token. Every 401 must have a challenge. */
+export const TOKEN_CHALLENGE = 'Bearer realm="quorate"';
+
 /** Whether requests with this method change nothing. */
 export function isSafe(method: string | undefined): boolean {
   return method === "GET" || method === "HEAD" || method === "OPTIONS";
