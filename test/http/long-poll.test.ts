@@ -1,5 +1,5 @@
 /** Long polling of keys and lists. */
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import type { Lab, LabNode } from "../service/lab.ts";
 import { errorIn, failureIn, type Reply, Site } from "./site.ts";
 import { eventually } from "../support/until.ts";
@@ -223,4 +223,43 @@ test("a long poll ends when its client disconnects", async () => {
   await eventually(() => expect(node.service.watches.count).toBe(0));
   // After the whole wait, it would have ended even if the node had missed the disconnect.
   expect(performance.now() - sentAt).toBeLessThan(60_000);
+});
+
+/** Writes another key three times, and compacts all history. Returns the revision. */
+async function compactElsewhere(): Promise<number> {
+  for (const body of "123") await site.send("/v1/kv/elsewhere", { method: "PUT", body });
+  const { revision } = node.store;
+  await site.send("/v1/admin/compact", { method: "POST", body: { revision } });
+  return revision;
+}
+
+test.each(["/keys/KEY/?", "/keys/KEY/missing/?", "/v1/kv/KEY/missing?", "/v1/kv?prefix=KEY&"])(
+  "the 304 of %s names the revision at the end of the wait",
+  async (pattern) => {
+    await put("1");
+    const url = pattern.replace("KEY", key);
+    const timers = vi.spyOn(node.service.scheduler.clock, "after");
+    const waiting = site.send(`${url}since=${node.store.revision}&wait=50s`);
+    const { status, headers } = await meanwhile(waiting, async () => {
+      await compactElsewhere();
+      // Ends the wait now.
+      timers.mock.calls.find(([ms]) => ms > 30_000 && ms <= 50_000)?.[1]();
+    });
+    timers.mockRestore();
+    const since = Number(headers["quorate-store-revision"]);
+    expect([status, since]).toEqual([304, node.store.revision]);
+    expect((await site.send(`${url}since=${since}&wait=1ms`)).status).toBe(304);
+  },
+);
+
+test("a compaction during the first read does not fail the poll of a quiet key", async () => {
+  await put("1");
+  const { reads } = node.service;
+  const get = vi.spyOn(reads, "get").mockImplementationOnce(async (...wanted) => {
+    await compactElsewhere();
+    return reads.get(...wanted);
+  });
+  const waiting = site.send(`/keys/${key}/?since=${node.store.revision}&wait=30s`);
+  expect((await meanwhile(waiting, () => put("2"))).text).toBe('{"value":"2"}');
+  get.mockRestore();
 });

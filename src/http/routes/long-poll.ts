@@ -8,7 +8,7 @@ import { ServiceError } from "../../net/request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { WithExpiry } from "../../service/reads.ts";
 import { accessRefused, conditionFailed } from "../../service/refusals.ts";
-import { type ChangeListener, notifyingSink } from "../../core/watch/notifying-sink.ts";
+import { notifyingSink } from "../../core/watch/notifying-sink.ts";
 import { EVENT_KINDS } from "../../core/watch/selection.ts";
 import type { WatchFailure } from "../../core/watch/watcher.ts";
 import { type Headers, withHeaders } from "../errors.ts";
@@ -79,8 +79,6 @@ export async function readOrWait(
     });
   const until = performance.now() + waitMs;
   for (;;) {
-    // The read sees at least this revision. A change in between only costs one more iteration.
-    const { revision: before } = service;
     const found = await read();
     const isNew =
       since === undefined ? !found.isNotModified : (found.found?.modRevision ?? 0) > since;
@@ -89,9 +87,13 @@ export async function readOrWait(
     const isDeletion = since !== undefined && found.found === null;
     if (leftMs <= 0 && !isDeletion) return { ...found, isNotModified: true };
     // Only the history shows when a key was deleted.
-    const from = isDeletion ? since : Math.max(before, since ?? 0);
+    const from = isDeletion ? since : Math.max(found.storeRevision, since ?? 0);
     const wait = { selection: { key }, since: from, waitMs: leftMs, call } as const;
-    if ((await waitForChange(service, wait)) !== null) return { ...found, isNotModified: true };
+    const storeRevision = await waitForChange(service, wait);
+    if (storeRevision !== null) {
+      const headers = { ...found.headers, "quorate-store-revision": String(storeRevision) };
+      return { ...found, storeRevision, headers, isNotModified: true };
+    }
     if (isDeletion) return read();
   }
 }
@@ -154,54 +156,30 @@ export function waitForChange(
       if (found instanceof ServiceError) reject(found);
       else resolve(found);
     };
-    const waiter = new FirstChangeListener(since, finish);
-    const wanted = { ...selection, kinds: new Set(EVENT_KINDS), withPrevious: false };
-    const watch = service.watch({ selection: wanted, since, sink: notifyingSink(waiter) }, call);
-    const stopTimer = service.scheduler.clock.after(waitMs, () => {
-      waiter.onTimeout({ isAhead: service.revision <= since });
+    const giveUp = () => finish(Math.min(since, service.revision));
+    let isTimedOut = false;
+    const sink = notifyingSink({
+      onChange: () => finish(null),
+      onProgress: (revision) => isTimedOut && finish(revision),
+      onFailure: (failure) => finish(errorOf(failure)),
+      onAbort: giveUp,
     });
-    const stopListening = call.scope?.onClose(() => finish(since));
+    const wanted = { ...selection, kinds: new Set(EVENT_KINDS), withPrevious: false };
+    const watch = service.watch({ selection: wanted, since, sink }, call);
+    const stopTimer = service.scheduler.clock.after(waitMs, () => {
+      isTimedOut = true;
+      // Only the watch knows whether one of the newer revisions has a change that is still unsent.
+      if (service.revision > since) watch.requestProgress();
+      else giveUp();
+    });
+    const stopListening = call.scope?.onClose(giveUp);
   });
 }
 
-/** A listener that finishes at the first change, or when the wait times out. */
-class FirstChangeListener implements ChangeListener {
-  readonly #finish: (found: number | null | ServiceError) => void;
-  /** There were no changes up to this revision. */
-  #unchangedUpTo: number;
-  #isCaughtUp = false;
-  #isTimedOut = false;
-
-  constructor(since: number, finish: (found: number | null | ServiceError) => void) {
-    this.#unchangedUpTo = since;
-    this.#finish = finish;
-  }
-
-  /** Handles the timeout. `isAhead` means that the store has not passed revision `since` yet. */
-  onTimeout({ isAhead }: { readonly isAhead: boolean }): void {
-    this.#isTimedOut = true;
-    if (isAhead || this.#isCaughtUp) this.#finish(this.#unchangedUpTo);
-  }
-
-  onChange(): void {
-    this.#finish(null);
-  }
-
-  onProgress(revision: number): void {
-    this.#isCaughtUp = true;
-    this.#unchangedUpTo = Math.max(this.#unchangedUpTo, revision);
-    if (this.#isTimedOut) this.#finish(this.#unchangedUpTo);
-  }
-
-  onFailure({ code }: WatchFailure): void {
-    // Report a change, so that the current state is read again.
-    if (code === "REVISION_COMPACTED") return this.#finish(null);
-    if (code === "PERMISSION_DENIED") return this.#finish(accessRefused(code));
-    const text = code === "NO_LEADER" ? "no leader is known" : "this node is shutting down";
-    this.#finish(new ServiceError(code, text));
-  }
-
-  onAbort(): void {
-    this.#finish(this.#unchangedUpTo);
-  }
+function errorOf({ code }: WatchFailure): ServiceError | null {
+  // Report a change, so that the current state is read again.
+  if (code === "REVISION_COMPACTED") return null;
+  if (code === "PERMISSION_DENIED") return accessRefused(code);
+  const text = code === "NO_LEADER" ? "no leader is known" : "this node is shutting down";
+  return new ServiceError(code, text);
 }

@@ -155,9 +155,8 @@ async function waitForListChange(
 
 function notModifiedResponse(
   service: KvService,
-  { consistency, ...quiet }: Unchanged,
+  { consistency, storeRevision }: Unchanged,
 ): HttpResponse {
-  const storeRevision = Math.min(quiet.storeRevision, service.revision);
   const isStale = consistency === "stale";
   const lastContactMs = isStale ? service.raftStatus().lastContactMs : null;
   const headers = readHeaders({ storeRevision, lastContactMs, consistency });
