@@ -85,9 +85,14 @@ export const leaseIdText = z
   .refine((id) => id < 1n << 64n, LEASE_MESSAGE)
   .describe("the id of a lease");
 
+const largeLeaseId = leaseIdText.refine(
+  (id) => typeof id === "bigint",
+  "write an id below 2^53 as a number, without quotes",
+);
+
 /** A lease id in a body. Ids from 2^53 on are strings, because JSON parsers round them. */
 export const leaseId = z
-  .union([z.int().min(1), leaseIdText.refine((id) => typeof id === "bigint")], LEASE_MESSAGE)
+  .union([z.int().min(1), largeLeaseId], LEASE_MESSAGE)
   .meta(documentedAs({ $ref: "#/components/schemas/LeaseId" }));
 
 /** Parameters of every request that has a timeout. */

@@ -131,7 +131,9 @@ export function conditionFailed(
   isReplay = false,
 ): ServiceError {
   const version = current?.version ?? 0;
-  const now = current === null ? "there is no such key" : `the key is at version ${version}`;
+  const isAboutTag = code === "PRECONDITION_FAILED";
+  const state = isAboutTag ? `has the ETag "${current?.modRevision}"` : `is at version ${version}`;
+  const now = current === null ? "there is no such key" : `the key ${state}`;
   const details = { version, mod_revision: current?.modRevision ?? 0, revision };
   return new ServiceError(code, `the condition does not hold: ${now}`, { details, isReplay });
 }

@@ -145,6 +145,12 @@ describe("reads", () => {
   });
 });
 
+test.each(["GET", "DELETE"] as const)("a failed If-Match of %s names the ETag", async (method) => {
+  const revision = await prepare("there");
+  const reply = await site.send(`/keys/${key}/`, { method, headers: { "if-match": '"1"' } });
+  expect(errorIn(reply).error).toContain(`the key has the ETag "${revision}"`);
+});
+
 test("a weak If-None-Match is compared like a strong one", async () => {
   await prepare("there");
   const url = `/keys/${key}/`;

@@ -26,6 +26,11 @@ test("releasing with token 0 and an idempotency key releases nothing", async () 
   expect(await json("/v1/locks/free?token=0", release)).toEqual({ released: false });
 });
 
+test("a small lease id in quotes gets an error that says how to write it", async () => {
+  const { error } = await json("/v1/kv/k", { method: "PUT", body: { value: "v", lease: "77" } });
+  expect(error).toContain("without quotes");
+});
+
 test("a lock accepts a sub-millisecond wait", async () => {
   const request = { method: "POST", body: { owner: "a", ttl: 30, wait: "0.5ms" } };
   expect(await json("/v1/locks/brief", request)).toMatchObject({ owner: "a" });
