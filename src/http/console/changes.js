@@ -3,12 +3,12 @@ import { html, useRef } from "./html.js";
 import { parentFolders } from "./bytes.js";
 import { KeyLink, Pager, Status } from "./components.js";
 import { count } from "./format.js";
-import { useRead, useSlice } from "./hooks.js";
+import { useCurrent, useSlice } from "./hooks.js";
 import { readHistory, Time, timeOfRevision } from "./revision-times.js";
 import { keysHash } from "./routes.js";
 import { state } from "./store.js";
 import { planAndAsk } from "./undo-dialog.js";
-import { changes, eventsOf } from "./watch.js";
+import { eventsOf } from "./watch.js";
 
 const ROWS_MAX = 40;
 const PAGE = 8;
@@ -52,20 +52,16 @@ async function readRecent(target, known, signal) {
   return { current: Math.max(current, known.current), rows: all.slice(0, ROWS_MAX) };
 }
 
-/** `target` is `{ key }` or `{ prefix }`, and must be watched with `useWatch`. */
+/** `target` is `{ key }` or `{ prefix }`. */
 export function Changes({ target }) {
   const known = useRef({ current: 0, rows: [] });
   const read = async (signal) => (known.current = await readRecent(target, known.current, signal));
-  const { data, error } = useRead(read, target, `${changes.count} ${state.refreshes}`);
+  const { data, error } = useCurrent(read, target);
   const { shown, pager } = useSlice(data?.rows ?? [], PAGE);
   return html`
     <section class="changes" aria-label="Recent changes">
       <h3>Recent changes</h3>
-      ${
-        changes.problem === null
-          ? html`<${Status} data=${data} error=${error} />`
-          : html`<p class="hint">${changes.problem}</p>`
-      }
+      <${Status} data=${data} error=${error} />
       ${data?.rows.length === 0 && html`<p class="empty">There are none in the history.</p>`}
       <ol>
         ${shown.map((row) => {

@@ -54,6 +54,18 @@ export function useRead(read, subject, trigger) {
   return result.id === id ? result : LOADING;
 }
 
+/**
+ * As `useRead`, for the current state of keys. It is reloaded when the store changes, and
+ * periodically after an error or while it has a TTL.
+ */
+export function useCurrent(read, subject) {
+  const isPolled = useRef(false);
+  const trigger = `${state.revision} ${isPolled.current ? periodically() : state.refreshes}`;
+  const result = useRead(read, subject, trigger);
+  isPolled.current = result.error !== null || Boolean(result.data?.expiresAt);
+  return result;
+}
+
 /** State that returns to `initial` when `subject` changes. */
 export function useKeyedState(subject, initial) {
   const id = JSON.stringify(subject);

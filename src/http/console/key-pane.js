@@ -1,5 +1,5 @@
 /** The selected key: its value, history and actions. */
-import { html, useRef } from "./html.js";
+import { html } from "./html.js";
 import { arrayOf, keyLabel } from "./bytes.js";
 import { Changes } from "./changes.js";
 import { Comparison } from "./comparison.js";
@@ -7,7 +7,7 @@ import { openDialog } from "./dialog.js";
 import { draftOf } from "./draft.js";
 import { Editor } from "./editor.js";
 import { bytes, count } from "./format.js";
-import { periodically, usePages, useRead } from "./hooks.js";
+import { useCurrent, usePages, useRead } from "./hooks.js";
 import { commit, readKey } from "./key-api.js";
 import { CopyAsCurl, PaneHead } from "./pane-header.js";
 import { EditButton, Facts, Pager, saveFile, Status, Table, timeLeft } from "./components.js";
@@ -18,24 +18,12 @@ import { GoToTime } from "./time-bar.js";
 import { guardedTxn } from "./transactions.js";
 import { offerUndo, planAndAsk } from "./undo-dialog.js";
 import { previewOf, useViews } from "./values.js";
-import { changes, useWatch } from "./watch.js";
 
 const HISTORY_PAGE = 8;
 
-/** Reads the key's current state. It is reloaded on each change, and polled if it has a TTL. */
-function useCurrent(key) {
-  useWatch({ key });
-  const expires = useRef(false);
-  const isPolled = expires.current || changes.problem !== null;
-  const trigger = `${changes.count} ${isPolled ? periodically() : state.refreshes}`;
-  const result = useRead((signal) => readKey(key, null, signal), key, trigger);
-  expires.current = Boolean(result.data?.expiresAt);
-  return result;
-}
-
 export function KeyPane() {
   const { key, revision, view } = state.route;
-  const now = useCurrent(key);
+  const now = useCurrent((signal) => readKey(key, null, signal), key);
   const readOld = async (signal) => (revision === null ? null : readKey(key, revision, signal));
   const old = useRead(readOld, [key, revision], state.refreshes);
   const { data: item, error } = revision === null ? now : old;

@@ -17,7 +17,6 @@ import { change, notify, state } from "./store.js";
 import { GoToTime } from "./time-bar.js";
 import { offerUndo } from "./undo-dialog.js";
 import { previewOf } from "./values.js";
-import { useWatch } from "./watch.js";
 
 const PAGE = 10;
 
@@ -37,7 +36,6 @@ function Listing() {
     return { ...page, items: page.items.map((item) => ({ ...item, preview: previewOf(item) })) };
   };
   const { data, error, pager } = usePages(read, wanted, whenKeysChange());
-  useWatch(revision === null ? { prefix } : null);
   const when = revision === null ? "" : ` at revision ${withTime(revision)}`;
   const isHidden = prefix === "" && error?.code === "PERMISSION_DENIED";
   const columns = [
