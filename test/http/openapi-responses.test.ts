@@ -200,6 +200,16 @@ test("a follower responds to Quorate-Forward: never with the documented 307", as
   await three.close();
 });
 
+test("a request without credentials gets the documented 401", async () => {
+  const { authenticator } = (await lab.leader()).service;
+  const root = { password: "secret", roles: ["root"] };
+  await site.send("/v1/users/root", { method: "PUT", body: root });
+  await site.send("/v1/auth", { method: "PUT", body: { enabled: true } });
+  expect(authenticator.isEnabled).toBe(true);
+  const read = { operation: operation("getKey"), method: "get", name: "GET" } as const;
+  await run(read, { url: "/v1/kv/k", status: 401 });
+});
+
 test("every documented response header appears in some response", () => {
   const names = Object.keys(RESPONSE_HEADERS).map((name) => name.toLowerCase());
   expect(names.filter((name) => !seen.has(name))).toEqual([]);

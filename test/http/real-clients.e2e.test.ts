@@ -20,18 +20,27 @@ import sys, urllib.request as http
 password, url, *body = sys.argv[1:]
 passwords = http.HTTPPasswordMgrWithDefaultRealm()
 passwords.add_password(None, url, "root", password)
-request = http.Request(url, body[0].encode() if body else None, {"content-type": "application/json"})
+data = body[0].encode() if body else None
+request = http.Request(url, data, {"content-type": "application/json"})
 print(http.build_opener(http.HTTPBasicAuthHandler(passwords)).open(request).read().decode(), end="")
 `;
 
 /** The arguments of each program. All send the password only after a challenge. */
 const CLIENTS: Record<string, (password: string, url: string, body?: string) => string[]> = {
   curl: (password, url, body) => [
-    ...["--fail", "--verbose", "--anyauth", "--user", `root:${password}`, url],
+    "--fail",
+    "--verbose",
+    "--anyauth",
+    "--user",
+    `root:${password}`,
+    url,
     ...(body ? ["--json", body] : []),
   ],
   wget: (password, url, body) => [
-    ...["--output-document=-", "--user=root", `--password=${password}`, url],
+    "--output-document=-",
+    "--user=root",
+    `--password=${password}`,
+    url,
     ...(body ? [TYPE, `--post-data=${body}`] : []),
   ],
   python3: (password, url, body) => ["-c", URLLIB, password, url, ...(body ? [body] : [])],
@@ -97,7 +106,7 @@ test.skipIf(!has("curl"))(
       const { mod_revision: revision } = (await call(`${writer.url}/v1/kv/other`)).body;
       const request = { method: "POST", body: { revision } } as const;
       expect((await call(`${writer.url}/v1/admin/compact`, request)).status).toBe(200);
-      return revision;
+      return Number(revision);
     };
     const remove = () => call(`${writer.url}/keys/app/flag/`, { method: "DELETE" });
 

@@ -47,7 +47,7 @@ const PATHS = String.raw`
   /keys/a /keys/a/ //keys/a/ /keys//a/ /./keys/a/ /KEYS/a/ /keys/a// /%6beys/a/ /keys/%61/
   /docs/../keys/a/ /docs/%2e%2e/keys/a/ /keys/a/;x /docs/..%2fkeys/a /livez/../keys/a/
   /livez?/keys/a/ \keys\a /v1/kv/a/?raw /v1//kv/a /V1/KV/a /v1/kv/a?raw /v1/kv /v1/kv/
-  /v1/kv?prefix= /v1/status/ http://any.test/keys/a/ http://any.test/v1/kv/a /metrics/
+  /v1/kv?prefix= /v1/status/ http://localhost/keys/a/ http://localhost/v1/kv/a /metrics/
   /Metrics /v3/kv/range
 `
   .trim()

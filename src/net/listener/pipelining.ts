@@ -91,7 +91,7 @@ interface PipelineContext extends PipelineLimits {
   readonly begin: (response: ServerResponse) => void;
 }
 
-/** Waiting bodies are not charged to the memory budget. Several of these are less than one read. */
+/** Waiting bodies are not charged to the memory budget, so larger ones pause the connection. */
 const SMALL_BODY_BYTES = 4 * 1024;
 
 /** The pending requests of one connection. */

@@ -44,7 +44,7 @@ describe.each([
     );
   });
 
-  test("§9.3.2: reads between writes run in parallel, and the next write waits for all", async () => {
+  test("§9.3.2: reads between writes run in parallel, and the next write waits", async () => {
     const connection = await at.site.connect();
     connection.send(pipeline(put("w", "1"), poll("a"), poll("b"), put("w", "2")) + LAST);
     await watching(2);

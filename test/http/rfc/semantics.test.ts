@@ -5,7 +5,7 @@
  */
 import { once } from "node:events";
 import { gunzipSync } from "node:zlib";
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { type EtcdSite, startEtcdFollower, startEtcdSite } from "../../etcd/api/etcd-site.ts";
 import { described } from "../openapi-check.ts";
 import { overHttp1, overHttp2 } from "./wire.ts";
@@ -186,12 +186,13 @@ describe.each([
     const { headers } = await ask(`GET ${KEY}`, "if-none-match: TAG");
     expect(headers).toMatchObject({ etag, "cache-control": "no-store" });
   });
+});
 
-  test.runIf(over === overHttp2)("§10.1.1: 100 Continue precedes the body", async () => {
-    const session = at.session();
-    const stream = session.request({ ":method": "PUT", ":path": KEY, expect: "100-Continue" });
-    await once(stream, "continue");
-    expect(await once(stream.end("new"), "response")).toHaveProperty([0, ":status"], 200);
-    session.destroy();
-  });
+test("§10.1.1: over HTTP/2, 100 Continue precedes the body", async () => {
+  const at = await startEtcdSite();
+  onTestFinished(() => at.close());
+  const stream = at.session().request({ ":method": "PUT", ":path": KEY, expect: "100-Continue" });
+  await once(stream, "continue");
+  expect(await once(stream.end("new"), "response")).toHaveProperty([0, ":status"], 201);
+  await once(stream.resume(), "close");
 });

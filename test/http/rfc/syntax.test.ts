@@ -125,7 +125,7 @@ describe.each([
     expect(responses.map(({ status }) => status)).toEqual([200, 100, 200]);
   });
 
-  test("RFC 9110 §7.8: an offer to upgrade is ignored, and the connection stays usable", async () => {
+  test("RFC 9110 §7.8: Upgrade is ignored, and the connection stays usable", async () => {
     await mark();
     const first = message(
       { line: `${method} ${path}`, body },
