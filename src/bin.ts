@@ -8,6 +8,6 @@ try {
   process.exit(1);
 }
 // Runs before the program is loaded, because it may re-execute the process.
-(await import("./server/process/heap-limit.ts")).ensureHeapLimit();
+await import("./server/process/launch.ts");
 (await import("./server/process/compile-cache.ts")).useCompileCache();
 await import("./main.ts");

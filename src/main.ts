@@ -1,12 +1,10 @@
 #!/usr/bin/env node
 /** The program `quorate`: the server (`serve`), and a client for people and scripts. */
+// The single executable and the source begin here, not in bin.ts.
+import "./server/process/launch.ts";
 import { EXIT } from "./cli/exit.ts";
 import { warn } from "./cli/session.ts";
-import { ensureHeapLimit } from "./server/process/heap-limit.ts";
 import { runCommandLine } from "./cli/program.ts";
-
-// The single executable and the source begin here, not in bin.ts.
-ensureHeapLimit();
 
 // Ignore errors on a closed standard error, so that the exit code still reports the failure.
 process.stderr.on("error", () => {});

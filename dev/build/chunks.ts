@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import type { ChunkingContext, CodeSplittingGroup } from "rolldown";
 
-const LAUNCH = ["client/node-version", "server/process/heap-limit", "server/process/compile-cache"];
+const LAUNCH = ["client/node-version", "server/process/launch", "server/process/compile-cache"];
 const SERVE = [
   "server/insecure-ports",
   "server/process/lifetime",

@@ -111,7 +111,7 @@ function withFittingHeap({ execArgv, env, machineBytes }: LaunchContext): Launch
  * Re-executes this process if that is needed. Call it before anything is read or opened. If
  * `execve` is unavailable, the process continues, with a default quota that fits its heap.
  */
-export function ensureHeapLimit(): void {
+export function ensureHeapLimit(beforeExec: () => void): void {
   // Windows has no `execve`, and an IPC channel to the parent would be closed.
   if (process.execve === undefined || process.send !== undefined) return;
   const { argv0, execArgv, execPath } = process;
@@ -125,6 +125,7 @@ export function ensureHeapLimit(): void {
   });
   if (env === null) return;
   const isExecutable = process.getBuiltinModule("node:sea").isSea();
+  beforeExec();
   try {
     process.execve(execPath, [argv0, ...(isExecutable ? [] : [...execArgv, script]), ...args], env);
   } catch {

@@ -32,8 +32,6 @@ export async function runUntilSignal(
 ): Promise<never> {
   process.on("exit", exitDespiteHungThreads);
   process.on("uncaughtException", (error) => failStop(log, error));
-  // Without a listener, SIGUSR1 makes Node.js open its debugger port.
-  process.on("SIGUSR1", () => log.info("SIGUSR1 is ignored"));
   const late = `shutdown did not finish within ${timeoutSeconds} s: check that the disk responds`;
   const abort = new AbortController();
   const stopping = new Promise<void>((resolve) => {

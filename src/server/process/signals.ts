@@ -1,5 +1,6 @@
 /** The signals that end a process, and their exit codes. */
 import { constants } from "node:os";
+import { readSystemFile } from "../../lib/node-system.ts";
 
 /** The exit code that shells use for a program that a signal has ended. */
 export function exitCodeOf(signal: NodeJS.Signals): number {
@@ -7,3 +8,15 @@ export function exitCodeOf(signal: NodeJS.Signals): number {
 }
 
 export const SHUTDOWN_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+
+const MASKS = { catch: /^SigCgt:.*(\w{8})$/m, ignore: /^SigIgn:.*(\w{8})$/m };
+
+/** Only Linux tells which signals a process catches or ignores. */
+export function hasAction(
+  pid: number | "self" | undefined,
+  signal: NodeJS.Signals,
+  action: keyof typeof MASKS,
+): boolean {
+  const [, mask = "0"] = MASKS[action].exec(readSystemFile(`/proc/${pid}/status`)) ?? [];
+  return (Number.parseInt(mask, 16) & (1 << (constants.signals[signal] - 1))) !== 0;
+}

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { type RunningServer, runUntilSignal } from "../../../src/server/process/lifetime.ts";
 import type { Log } from "../../../src/server/process/log.ts";
 
-const NAMES = ["exit", "uncaughtException", "SIGUSR1", "SIGINT", "SIGTERM", "SIGHUP"] as const;
+const NAMES = ["exit", "uncaughtException", "SIGINT", "SIGTERM", "SIGHUP"] as const;
 const lines: string[] = [];
 const log = {
   info: (line: string) => lines.push(line),
