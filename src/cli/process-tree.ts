@@ -8,9 +8,10 @@ import { spawn, spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { readdirSync } from "node:fs";
-import { constants } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { readSystemFile, unlessRefused } from "../lib/node-system.ts";
+import { hasAction } from "../server/process/signals.ts";
+import { INHERITED_STDIO } from "./inherited-descriptors.ts";
 
 interface ProcessInfo {
   readonly pid: number;
@@ -47,7 +48,7 @@ export class ProcessTree {
     const ids = `${process.env["QUORATE_RUN_IDS"] ?? ""} ${this.#id}`.trim();
     // QUORATE_RUN tells `env -u QUORATE_RUN_IDS`, which exempts a process, from `env -i` and sudo.
     const env = { ...process.env, ...given, QUORATE_RUN_IDS: ids, QUORATE_RUN: "1" };
-    const child = spawn(name, args, { stdio: "inherit", env });
+    const child = spawn(name, args, { stdio: [...INHERITED_STDIO], env });
     this.root = child.pid;
     const scanner = setInterval(() => this.scan(), SCAN_MS);
     try {
@@ -81,7 +82,7 @@ export class ProcessTree {
     if (self !== undefined) this.#seen = seen;
     if (groupSignal === undefined) return [...members];
     const outside = new Set(all.filter(({ group }) => group !== self?.group).map(({ pid }) => pid));
-    return [...members].filter((pid) => outside.has(pid) || ignores(pid, groupSignal));
+    return [...members].filter((pid) => outside.has(pid) || hasAction(pid, groupSignal, "ignore"));
   }
 
   /** Returns false if the process has exited, or belongs to another user. */
@@ -113,12 +114,6 @@ export class ProcessTree {
       await sleep(Math.min(round * POLL_MS, SCAN_MS));
     }
   }
-}
-
-/** Only Linux tells which signals a process ignores. */
-export function ignores(pid: number | undefined, signal: NodeJS.Signals): boolean {
-  const [, mask = "0"] = /^SigIgn:.*(\w{4})$/m.exec(readSystemFile(`/proc/${pid}/status`)) ?? [];
-  return (Number.parseInt(mask, 16) & (1 << (constants.signals[signal] - 1))) !== 0;
 }
 
 /** Small container images have no `ps`. Both lists omit zombies. */

@@ -1,9 +1,9 @@
 /** Runs the program after `--` as a child process, with the exit codes of a shell. */
 import type { Lock } from "../client/index.ts";
-import { exitCodeOf } from "../server/process/signals.ts";
+import { exitCodeOf, hasAction, SHUTDOWN_SIGNALS } from "../server/process/signals.ts";
 import { CommandError, EXIT, NOHUP } from "./exit.ts";
-import { ignores, ProcessTree } from "./process-tree.ts";
-import { onStopSignal } from "./stop-signals.ts";
+import { ProcessTree } from "./process-tree.ts";
+import { onProgramSignal } from "./program-signals.ts";
 
 export interface ProgramOptions {
   /** Added to the environment of this process. Undefined values are removed from it. */
@@ -17,6 +17,8 @@ export interface ProgramOptions {
 
 /** Without a lock, the work must end soon. A stop has no limit by default. */
 const LOST_GRACE_MS = 5_000;
+/** These end the whole work. Other signals are only passed on to the program. */
+const STOP_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set([...SHUTDOWN_SIGNALS, "SIGQUIT"]);
 
 /**
  * Splits a command's arguments at `--`. Commander removes that separator, so its position is taken
@@ -41,15 +43,17 @@ export async function runProgram(
   lock?.throwIfLost();
   const tree = new ProcessTree(warn);
   let stops = 0;
-  const stop = async (signal: NodeJS.Signals, isForGroup: Promise<boolean>): Promise<void> => {
-    if (signal === "SIGHUP" && (NOHUP !== null || ignores(tree.root, signal))) return;
-    const number = ++stops;
+  const passOn = async (signal: NodeJS.Signals, isForGroup: Promise<boolean>): Promise<void> => {
+    if (signal === "SIGHUP" && (NOHUP !== null || hasAction(tree.root, signal, "ignore"))) return;
+    const isStop = STOP_SIGNALS.has(signal);
+    const number = isStop ? ++stops : stops;
     // The signal may orphan the program's children, so they are noted first.
     tree.scan();
-    if (graceMs !== undefined) void tree.killAfter(graceMs);
+    if (isStop && graceMs !== undefined) void tree.killAfter(graceMs);
     const groupSignal = (await isForGroup) ? signal : undefined;
     const root = tree.scan(groupSignal).find((pid) => pid === tree.root);
     if (root !== undefined) tree.send(signal, root);
+    if (!isStop) return;
     await exited;
     // A second Ctrl-C ends all, because only Linux tells that background jobs ignore it.
     const isForAll = signal === "SIGINT" && number > 1;
@@ -60,7 +64,7 @@ export async function runProgram(
     void tree.killAfter(graceMs ?? LOST_GRACE_MS);
   };
   // Handlers are installed before the spawn, so that an early signal cannot orphan the child.
-  const stopListening = onStopSignal((signal, isForGroup) => void stop(signal, isForGroup));
+  const stopListening = onProgramSignal((signal, isForGroup) => void passOn(signal, isForGroup));
   lock?.signal.addEventListener("abort", onLost);
   const exited = tree.run(NOHUP === null ? words : [NOHUP, ...words], env);
   try {
