@@ -7,6 +7,7 @@ import type { QuorateClient } from "../client/index.ts";
 import { withScheme } from "../client/endpoint.ts";
 import { CommandError, EXIT, EXIT_CODES } from "./exit.ts";
 import { checkArguments, Passwords } from "./input.ts";
+import { adviseUpgrade } from "./older-node.ts";
 import { Output, type OutputFlags, oneLine } from "./output.ts";
 import { globalOptions } from "./global-options.ts";
 import { type CredentialFlags, credentialEnvironment, resolveCredentials } from "./credentials.ts";
@@ -135,7 +136,9 @@ export async function withSession(
     const session = { client, caller, access, environment, output, passwords, warn };
     process.exitCode = (await work(session)) ?? EXIT.done;
   } catch (error) {
-    throw error instanceof QuorateError ? commandError(error, commandKind) : error;
+    const failure = error instanceof QuorateError ? commandError(error, commandKind) : error;
+    if (failure instanceof CommandError) await adviseUpgrade(failure, caller);
+    throw failure;
   } finally {
     await Promise.all([client.close(), caller.close()]);
   }

@@ -53,7 +53,8 @@ function rowOf({ endpoint, status: found }: EndpointStatus): Row {
     applied: found?.log.applied ?? null,
     revision: found?.revision ?? null,
     keys: found?.keys ?? null,
-    space: found === null ? null : spaceOf(found.space),
+    // A node of 0.1.0 may not report its space.
+    space: found?.space ? spaceOf(found.space) : null,
     history_since: found?.historySince ? formatLocalTime(Date.parse(found.historySince)) : null,
     ...(found?.backups && { restorable: restorableOf(found.backups.restorableAgeMs) }),
     ...(found?.alarms?.length && { alarms: found.alarms.join(",") }),

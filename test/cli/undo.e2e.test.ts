@@ -136,6 +136,17 @@ test.each([
   expect(await cli.call(args)).toMatchObject({ code, stderr: expect.stringContaining(message) });
 });
 
+test.each([
+  [[""], true],
+  [["all/", "--prefix", ""], true],
+  [["all/"], false],
+])("the question of undo %j says that it covers all keys: %s", async (prefixes, isAll) => {
+  const to = await revision();
+  await client.put("all/1", to);
+  const { stderr } = await cli.call(["undo", ...prefixes, "--to", to], { answer: async () => "n" });
+  expect(stderr.includes("selects all keys. Continue?")).toBe(isAll);
+});
+
 test("a compaction or write during the confirmation prompt does not break an undo", async () => {
   for (const key of ["q/1", "q/2"]) await client.put(key, "good");
   const good = await revision();

@@ -15,6 +15,7 @@ import { quotaProblem } from "../../client/undo-quotas.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { historyAt } from "../history.ts";
 import { isConfirmed } from "../input.ts";
+import { nodeBefore } from "../older-node.ts";
 import { displayValue, Output, oneLine, valueToJson } from "../output.ts";
 import { Progress } from "../progress.ts";
 import type { Session } from "../session.ts";
@@ -50,6 +51,8 @@ interface Undo {
 
 /** The number of keys that are shown before the question. */
 const PREVIEW_KEYS = 20;
+const OLD_NODE_LIMITS =
+  "so an undo cannot check quotas, and may skip keys whose TTL has not ended: upgrade it";
 const REASONS: Readonly<Record<Exclude<StepResult, "done">, string>> = {
   changed: "it has changed meanwhile",
   lease_ended: "its lease or TTL has ended",
@@ -70,6 +73,8 @@ export async function undo(
     return caller.call({ kind, method, path, ...(json && { json }) });
   };
   const source = await openSource(session, send, flags);
+  const oldNode = await nodeBefore("0.4.0", caller);
+  if (oldNode !== null) session.warn(`${oldNode}, ${OLD_NODE_LIMITS}`);
   const { revision: before } = await historyAt(caller);
   const again = flags.to === undefined ? "" : ` with --to ${source.revision}`;
   const job = { session, send, selection, targets: targetsOf(selection), source, before, again };
@@ -144,7 +149,9 @@ async function confirm(job: Undo, readSteps: () => Steps): Promise<void> {
   if (writesOf(counts) === 0) return;
   screen.print(planText(job, counts), {});
   await requireRoom(job, readSteps());
-  if (await isConfirmed("Continue?", { input: process.stdin, output: process.stderr })) return;
+  const isAll = job.selection.prefixes.includes("");
+  const question = isAll ? "The empty prefix selects all keys. Continue?" : "Continue?";
+  if (await isConfirmed(question, { input: process.stdin, output: process.stderr })) return;
   throw new CommandError("nothing was changed", EXIT.failed);
 }
 
