@@ -73,8 +73,11 @@ function startMaintenanceJobs(parts: NodeComponents, context: Context): void {
   jobs.every("the idle collection", IDLE_CHECK_INTERVAL_MS, () => collector.step());
   if (backupTarget !== null) startBackups(parts, backupTarget, context);
   if (config.statusSeconds > 0) {
+    let logged = "";
     jobs.every("the status line", 1_000 * config.statusSeconds, () => {
-      log.info(statusMessage(opened.node.status(), service.storeStatus()));
+      const status = statusMessage(opened.node.status(), service.storeStatus());
+      if (status !== logged) log.info(status);
+      logged = status;
     });
   }
 }

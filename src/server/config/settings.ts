@@ -440,7 +440,7 @@ export const settings = {
   },
   statusSeconds: {
     value: "seconds",
-    help: "The interval between status lines in the log, or 0 for none.",
+    help: "How often the status is logged if it has changed, or 0 for never.",
     byDefault: "10",
     parse: durationInUnit("s", 0, 86_400),
   },
