@@ -64,8 +64,11 @@ remove-node: $(stamp) ## Remove a node from the cluster of `make run`: make remo
 
 ##@ Cluster in containers
 
+# One service is built first, so that the others find its layers in the cache. Docker's classic
+# builder would otherwise run every step for all of them at once.
 up: docker ## Run three nodes in containers on ports 4001 to 4003
 	@$(containers) note-old-volumes
+	@$(compose) build n1
 	@$(compose) $(if $(is_grown),$(five_nodes)) up --build --detach || \
 	{ echo "If a port is in use, stop make run, or choose others: make up CLIENT_PORT=6001"; exit 1; }
 	@$(containers) await-ready
@@ -75,6 +78,7 @@ down: docker ## Stop the containers of `make up` and `make grow`, keeping their 
 
 grow: docker ## Add two containers to the cluster of `make up`, on ports 4004 and 4005
 	@$(containers) await-leader
+	@$(compose) $(five_nodes) build n4
 	$(compose) $(five_nodes) up --build --detach n4 n5
 	@$(containers) await-ready "n4 n5"
 

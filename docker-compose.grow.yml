@@ -5,6 +5,11 @@ x-node: &node
   build: .
   restart: unless-stopped
   stop_grace_period: 15s
+  # As process 1, Node.js would miss a stop in its first milliseconds.
+  init: true
+  logging:
+    driver: json-file
+    options: { max-size: 10m, max-file: "5" }
 
 x-environment: &environment
   QUORATE_PEER_LISTEN: 0.0.0.0:5001

@@ -7,6 +7,11 @@ x-node: &node
   build: .
   restart: unless-stopped
   stop_grace_period: 15s
+  # As process 1, Node.js would miss a stop in its first milliseconds.
+  init: true
+  logging:
+    driver: json-file
+    options: { max-size: 10m, max-file: "5" }
 
 x-environment: &environment
   # Only this machine can reach the ports. For production, see docs/SECURITY.md.

@@ -6,6 +6,11 @@ services:
     image: ${IMAGE:-quorate}
     restart: unless-stopped
     stop_grace_period: 15s
+    # As process 1, Node.js would miss a stop in its first milliseconds.
+    init: true
+    logging:
+      driver: json-file
+      options: { max-size: 10m, max-file: "5" }
     # Nodes and clients reach it at the host's address.
     network_mode: host
     # Run as the owner of the private keys, to be able to read them.

@@ -46,6 +46,13 @@ describe.skipIf(missing !== null)(missing ?? "Docker Compose", { timeout: 900_00
     expect((await checkout.run(logs)).match(/is elected leader/g).length).toBeGreaterThan(1);
   });
 
+  test("make up has built one image for all nodes", async () => {
+    const images = "docker inspect --format '{{.Image}}' $(docker compose ps --quiet)";
+    const layers = await checkout.run(`docker inspect --format '{{.RootFS.Layers}}' $(${images})`);
+    const [first, ...others] = layers.split("\n");
+    expect(others).toEqual([first, first]);
+  });
+
   test("the image names its bundled packages for scanners", async () => {
     const read = "sh -c 'cat /opt/quorate/bundled/fastify@*/package.json' </dev/null";
     const manifest = JSON.parse(await checkout.run(`docker compose exec -T n1 ${read}`));
@@ -60,6 +67,7 @@ describe.skipIf(missing !== null)(missing ?? "Docker Compose", { timeout: 900_00
     expect(await start("n1")).toBe("error: n1 is running");
     expect(await start("n2")).toBe("n2 is restarting with its data");
     expect(await start("")).toBe("error: every node is running");
+    await checkout.run(`sh dev/local-cluster/containers.sh ${checkout.project} await-ready`);
   });
 
   test("a command with DIR leaves the containers alone", async () => {
