@@ -59,6 +59,8 @@ function peerServer(parts: NodeComponents, context: Context, activation: Activat
     knows,
     peers: () => peers.members.map(({ id }) => id),
     vouch: (peer, claim) => confirmPeerIdentity(transport, peer, claim),
+    now: () => performance.now(),
+    patienceMs: parts.service.timeouts.requestMs,
     onUnknown: throttled(({ from, peerUrl }: Sender) => {
       log.warn(
         `refused: a node that claims to be ${from}, which no member can confirm. If it is one ` +

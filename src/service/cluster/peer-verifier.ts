@@ -18,7 +18,10 @@ export interface PeerVerifierDeps {
    * Asks a peer to confirm the sender's incarnation. False if it denies that or does not respond.
    */
   vouch(peer: NodeId, claim: IdentityClaim): Promise<boolean>;
-  /** Called when no peer has confirmed the sender's incarnation. */
+  now(): number;
+  /** A check can time out while its peer starts, so failures within this time are not reported. */
+  readonly patienceMs: number;
+  /** Called when the sender's incarnation stays unconfirmed. */
   onUnknown(sender: Sender): void;
 }
 
@@ -30,6 +33,7 @@ export class PeerVerifier {
   /** The newest incarnation of each node that a peer has confirmed. */
   readonly #verified = new Map<NodeId, string>();
   readonly #inFlight = new Map<string, Promise<boolean>>();
+  readonly #firstFailedAt = new Map<string, number>();
 
   constructor(deps: PeerVerifierDeps) {
     this.#deps = deps;
@@ -62,8 +66,16 @@ export class PeerVerifier {
     const { from: id, incarnation } = sender;
     const isTrue = await this.#isVouchedFor({ id, incarnation });
     if (isTrue) this.#verified.set(id, incarnation);
-    else this.#deps.onUnknown(sender);
+    else if (this.#keepsFailing(incarnation)) this.#deps.onUnknown(sender);
     return isTrue;
+  }
+
+  #keepsFailing(incarnation: string): boolean {
+    const now = this.#deps.now();
+    const since = this.#firstFailedAt.get(incarnation) ?? now;
+    const isFlood = this.#firstFailedAt.set(incarnation, since).size > CHECKS_MAX;
+    if (isFlood) this.#firstFailedAt.clear();
+    return isFlood || now - since >= this.#deps.patienceMs;
   }
 
   /**

@@ -16,14 +16,22 @@ function sender(incarnation: string): Sender {
 function node() {
   const calls: { peer: NodeId; claim: IdentityClaim; respond: (isTrue: boolean) => void }[] = [];
   const unknown: string[] = [];
+  const time = { ms: 0 };
   const proofs = new PeerVerifier({
+    now: () => time.ms,
+    patienceMs: 5_000,
     guard: UNGUARDED,
     knows: ({ incarnation }) => incarnation === "known",
     peers: () => [n2, n3],
     vouch: (peer, claim) => new Promise((resolve) => calls.push({ peer, claim, respond: resolve })),
     onUnknown: ({ incarnation }) => unknown.push(incarnation),
   });
-  return { proofs, calls, unknown };
+  const fail = async (incarnation: string) => {
+    const found = proofs.verify(sender(incarnation));
+    for (const { respond } of calls) respond(false);
+    expect(await found).toBe(false);
+  };
+  return { proofs, calls, unknown, time, fail };
 }
 
 test("a known incarnation is accepted without asking peers", async () => {
@@ -48,14 +56,20 @@ test("an unknown incarnation is accepted once any peer confirms it", async () =>
   expect(unknown).toEqual([]);
 });
 
-test("an unconfirmed incarnation is reported, and checked again on the next request", async () => {
-  const { proofs, calls, unknown } = node();
-  const found = proofs.verify(sender("made-up"));
-  for (const { respond } of calls) respond(false);
-  expect(await found).toBe(false);
+test("an unconfirmed incarnation is checked again, and reported only if it stays so", async () => {
+  const { calls, unknown, time, fail } = node();
+  for (time.ms of [0, 4_999]) await fail("made-up");
+  expect([calls.length, unknown]).toEqual([4, []]);
+  time.ms = 5_000;
+  await fail("slow");
+  await fail("made-up");
   expect(unknown).toEqual(["made-up"]);
-  expect(proofs.isVerified(sender("made-up"))).toBe(false);
-  expect(calls).toHaveLength(4);
+});
+
+test("many unconfirmed incarnations are reported, although none is repeated", async () => {
+  const { unknown, fail } = node();
+  for (let i = 0; i < 20; i++) await fail(`made-up-${i}`);
+  expect(unknown).toHaveLength(1);
 });
 
 test("a flood of forged incarnation ids causes a bounded number of calls to peers", async () => {
