@@ -38,7 +38,7 @@ function copy(
 test.for(["a", "z"])("detects 10,001 extra target keys with the prefix %s", async (letter) => {
   const extra = Array.from({ length: 10_001 }, (_, at) => `${letter}${at}`);
   const [from, to] = [await gateway(["m"]), await gateway([...extra, "m"].toSorted())];
-  await expect(copy(from, to)).rejects.toThrow(`10001 of 1 keys differ, such as "${letter}0"`);
+  await expect(copy(from, to)).rejects.toThrow(`10001 keys differ, such as "${letter}0"`);
 });
 
 test("fails if the source rejects the watch", async () => {

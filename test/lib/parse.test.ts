@@ -38,7 +38,7 @@ test.each(SAVED_AS)("text is decoded identically with %s", (_, save) => {
 test.each([
   [Buffer.from("a\nb\nKöln\n", "latin1"), "FILE is not UTF-8 (line 3)"],
   [Buffer.from("a\n\ud800b", "utf16le"), "FILE is not UTF-8 or UTF-16 (line 2)"],
-  [Buffer.from('{\n"a": 1,\n}'), "FILE is not JSON (line 3): Expected double-quoted property name"],
+  [Buffer.from('{\n"a": 1,\n}'), "FILE is not JSON (line 3): remove the comma before }"],
   [Buffer.from('{\n"token": secret\n}'), "FILE is not JSON (line 2): Unexpected token 's'"],
   [Buffer.from('{\n"a":\n'), "FILE is not JSON (line 2): Unexpected end of JSON input"],
 ])("invalid text is reported with file and line (%#)", (bytes, message) => {

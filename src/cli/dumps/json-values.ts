@@ -1,5 +1,5 @@
 /** Splits a file into JSON values, and tells an invalid entry from a file that is cut off. */
-import { decodeLines, InputError, parseJson } from "../../lib/node-text.ts";
+import { decodeLines, InputError, jsonProblem, parseJson } from "../../lib/node-text.ts";
 
 /** A value, or the reason why it is invalid. `place` is where it begins, such as `line 3`. */
 export type JsonValue = { readonly place: string } & (
@@ -129,8 +129,8 @@ function valueOf(text: string, line: number): JsonValue {
   const place = `line ${line}`;
   try {
     return { place, value: JSON.parse(text) };
-  } catch {
-    return { place, problem: "this is not valid JSON: write each object on one line" };
+  } catch (error) {
+    return { place, problem: `this is not valid JSON: ${jsonProblem(text, error).why}` };
   }
 }
 

@@ -19,6 +19,7 @@ import {
 } from "../etcd-gateway.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import type { Session } from "../session.ts";
+import { pluralize } from "../units.ts";
 import { compareKeys } from "./compare.ts";
 
 /** The maximum number of keys in a range response, and in a transaction. */
@@ -203,7 +204,7 @@ async function compare({ from, to, range }: CopyContext, { output }: Session): P
   });
   if (differing > 0) {
     const names = examples.map(quoteName).join(", ");
-    const text = `${differing} of ${compared} keys differ, such as ${names}`;
+    const text = `${pluralize(differing, "key differs", "keys differ")}, such as ${names}`;
     throw new CommandError(`${text}: start the import again`, EXIT.failed);
   }
   output.print(`all ${compared} keys are the same on both sides`, { compared, differing });

@@ -150,7 +150,7 @@ class EtcdImporter {
     if (isFullImport && this.#auth?.isEnabled) await this.#target.users.enable();
     if (differing > 0) {
       const names = examples.map(quoteName).join(", ");
-      const text = `${differing} of ${compared} keys differ, such as ${names}`;
+      const text = `${pluralize(differing, "key differs", "keys differ")}, such as ${names}`;
       throw new CommandError(
         `${text}: stop what writes to them here, and import again`,
         EXIT.failed,

@@ -50,6 +50,20 @@ type Entry = readonly [key: string, value: unknown];
 
 /** `path` names the file in messages. Throws ConfigError. */
 export function parseConfigFile(text: string, path: string): EtcdInput {
+  // Text from a web page can have these, and YAML takes them for part of a key or value.
+  const at = text.search(/^[^#\n]*\u00a0/m);
+  if (at === -1) return readSettings(text, path);
+  const hint = `line ${lineAt(text, at)} has a no-break space, which is not a space in YAML`;
+  try {
+    const input = readSettings(text, path);
+    return { ...input, warnings: [`${path}: ${hint}`, ...input.warnings] };
+  } catch (error) {
+    if (error instanceof ConfigError) error.message += `; ${hint}`;
+    throw error;
+  }
+}
+
+function readSettings(text: string, path: string): EtcdInput {
   const values = new Map<string, RawSetting>();
   const warnings: string[] = [];
   const set = (flag: string, [key, value]: Entry) => {

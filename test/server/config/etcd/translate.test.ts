@@ -339,6 +339,11 @@ peer-transport-security:
     expect(warnings).toEqual([expect.stringContaining('unknown key "ca-file", which is ignored')]);
   });
 
+  test("a no-break space that leaves the YAML valid is named in a warning", async () => {
+    const { warnings } = await fromFile("peer-transport-security:\n\u00a0\u00a0auto-tls: true");
+    expect(warnings.join()).toContain("line 2 has a no-break space");
+  });
+
   test("a security key outside its block is applied, with a warning", async () => {
     const { config, warnings } = await fromFile("auto-tls: true\nnmae: a");
     expect(config.autoTls).toBe(true);
@@ -347,6 +352,9 @@ peer-transport-security:
 
   test.each([
     ["name: a\nb: [", "is not valid YAML (line 2)"],
+    ["name:\u00a0a", "line 1 has a no-break space"],
+    ["# a\u00a0b\nname:\u00a0a\ndata-dir: b", "line 2 has a no-break space"],
+    ["peer-transport-security:\n  auto-tls:\u00a0true", "line 2 has a no-break space"],
     ["name: *missing", "is not valid YAML"],
     ["ETCD_NAME=a", 'must have entries of the form "key: value"'],
     ["name: {a: b}", "must be a value or a list of values"],
