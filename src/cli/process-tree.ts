@@ -11,7 +11,7 @@ import { readdirSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { readSystemFile, unlessRefused } from "../lib/node-system.ts";
 import { hasAction } from "../server/process/signals.ts";
-import { INHERITED_STDIO } from "./inherited-descriptors.ts";
+import { inheritedStdio } from "./inherited-descriptors.ts";
 
 interface ProcessInfo {
   readonly pid: number;
@@ -48,7 +48,7 @@ export class ProcessTree {
     const ids = `${process.env["QUORATE_RUN_IDS"] ?? ""} ${this.#id}`.trim();
     // QUORATE_RUN tells `env -u QUORATE_RUN_IDS`, which exempts a process, from `env -i` and sudo.
     const env = { ...process.env, ...given, QUORATE_RUN_IDS: ids, QUORATE_RUN: "1" };
-    const child = spawn(name, args, { stdio: [...INHERITED_STDIO], env });
+    const child = spawn(name, args, { stdio: inheritedStdio(), env });
     this.root = child.pid;
     const scanner = setInterval(() => this.scan(), SCAN_MS);
     try {

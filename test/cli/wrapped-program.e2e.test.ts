@@ -156,3 +156,13 @@ describe.runIf(canRun)("a signal to the command alone reaches the program once",
     expect(readFileSync(`/proc/${Number(running.stdout)}/stat`, "utf8")).toMatch(/\) [RS] /);
   });
 });
+
+test.runIf(canRun)("a file that was open only while the command loaded is not passed", async () => {
+  const preload = `const fs = require("node:fs"), fd = fs.openSync(__filename);
+    process.on("newListener", (name) => name === "SIGUSR2" && fs.closeSync(fd));`;
+  writeFileSync(join(folder, "brief.cjs"), preload);
+  const program = ["sh", "-c", "ls /proc/$$/fd; exit 7"];
+  const plain = wrap("flock", program);
+  const running = wrap("lock", program, 'NODE_OPTIONS="--require ./brief.cjs" "$@"');
+  expect([await running.code, running.stdout]).toEqual([await plain.code, plain.stdout]);
+});
