@@ -298,7 +298,11 @@ export class SimCluster {
   }
 
   private async runUntilConverged(): Promise<void> {
-    const deadline = this.events.now + RECOVERY_TIMEOUT_MS;
+    // A lone voter can write far more entries than the smallest window lets a learner copy.
+    const { appendEntriesMax, windowMessages, delayMaxMs } = this.scenario.options;
+    const entries = this.checker.committed - this.checker.initialIndex;
+    const copyMs = (2 * delayMaxMs * entries) / (appendEntriesMax * windowMessages);
+    const deadline = this.events.now + Math.max(RECOVERY_TIMEOUT_MS, copyMs);
     await this.runWhile(() => !hasConverged(this.nodes) && this.events.now <= deadline);
     assert(hasConverged(this.nodes), "the members did not converge");
   }
