@@ -44,7 +44,7 @@ export function addInspectCommand(program: Command): void {
       "<data-dir>",
       "a data directory, a --backup-to location, a backup or an etcd snapshot",
     )
-    .addOption(entry("--from", `the first entry to show (default: the last ${ENTRIES})`))
+    .addOption(entry("--from", `the first entry to show (default: the last ${ENTRIES} usable)`))
     .addOption(entry("--to", "the last entry to show"))
     .addOption(identityOption())
     .addOption(outputOption())
@@ -69,7 +69,7 @@ export function addInspectCommand(program: Command): void {
         const { inspect } = await import("../server/bootstrap/inspect.ts");
         const { printDirectoryReport: show } = await import("./inspect-output.ts");
         const found = inspect(path);
-        const last = to ?? found.entries.at(-1)?.index ?? 0;
+        const last = to ?? (from === undefined ? found.lastIndex : Infinity);
         show(found, { from: from ?? last - ENTRIES + 1, to: last }, output);
         if (found.problems.length > 0) process.exitCode = EXIT.no;
       });

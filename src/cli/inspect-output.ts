@@ -11,7 +11,7 @@ import { decodeConfiguration } from "../core/raft/membership.ts";
 
 /** Prints tables or JSON, with the entries `from` to `to`. */
 export function printDirectoryReport(
-  { identity, configuration, snapshots, entries, problems, advice }: Inspection,
+  { identity, configuration, snapshots, entries, problems, advice }: Omit<Inspection, "lastIndex">,
   { from, to }: { readonly from: number; readonly to: number },
   output: Output,
 ): void {

@@ -12,7 +12,6 @@ import { adviceFor } from "./bootstrap/diagnosis/advice.ts";
 import { decide } from "./bootstrap/diagnosis/decision.ts";
 import type { NodeComponents } from "./components.ts";
 import type { Config } from "./config/config.ts";
-import { withFlagsOf } from "./config/etcd/translate.ts";
 import { failStop } from "./process/lifetime.ts";
 import type { Log } from "./process/log.ts";
 import { newIncarnation } from "./bootstrap/local-identity.ts";
@@ -62,19 +61,26 @@ export function beginRecovery(parts: RecoveryParts, config: Config, log: Log): v
   });
 }
 
-/** Returns an error if this node has lost data that its peers cannot restore, or else null. */
-export function unrecoverableError(
-  { self, opened, peerRegistry }: Omit<RecoveryParts, "disk" | "self"> & { self: NodeIdentity },
-  config: Config,
-  isQuarantined = false,
-): StorageError | null {
+type OpenParts = Omit<RecoveryParts, "disk" | "self"> & { readonly self: NodeIdentity };
+
+/** The advice for a node whose log is open, or null if the node can continue. */
+export function adviceWhileOpen(
+  { self, opened, peerRegistry }: OpenParts,
+  { dataDir, convertsEtcdData: isEtcd }: Config,
+  isQuarantined: boolean,
+): string | null {
   const { configuration, index: configuredAt } = opened.node.currentMembers();
   const { lastIndex: index, lastTerm: term } = opened.raft.core.log;
   const known = { id: self.id, identity: self, configuration, configuredAt, last: { index, term } };
-  const facts = { ...known, peers: peerRegistry.all, damage: null, isQuarantined };
+  const facts = { ...known, peers: peerRegistry.all, damage: null, isQuarantined, isEtcd };
   const decision = decide(facts);
-  if (!self.joined || decision.action !== "recover-elsewhere") return null;
-  const advice = withFlagsOf(config, adviceFor(facts, decision, config.dataDir));
+  return decision.action === "start" ? null : adviceFor(facts, decision, dataDir);
+}
+
+/** Returns an error if this node has lost data that its peers cannot restore, or else null. */
+export function unrecoverableError(parts: OpenParts, config: Config): StorageError | null {
+  const advice = adviceWhileOpen(parts, config, false);
+  if (!parts.self.joined || advice === null) return null;
   return new StorageError(
     "the data directory was replaced by an older copy or an empty one, and the cluster may have " +
       `no quorum without this node. Put the newest directory back if you have it. ${advice}`,

@@ -8,19 +8,15 @@ import { printable } from "../lib/text.ts";
 import type { Gate } from "../service/gate.ts";
 import { nodeClock } from "../lib/node-clock.ts";
 import { type MemberDigests, DivergenceCheck } from "../service/cluster/divergence.ts";
-import { ROLLBACK_REASON } from "../service/cluster/rollback-detection.ts";
 import { replaceFile } from "../core/storage/disk.ts";
 import type { NodeComponents } from "./components.ts";
-import { withFlagsOf } from "./config/etcd/translate.ts";
 import type { Context } from "./context.ts";
-import { unrecoverableError } from "./damage.ts";
+import { adviceWhileOpen } from "./damage.ts";
 import type { Log } from "./process/log.ts";
 import { throttled } from "./process/throttle.ts";
 
 /** Limits the text from the file, which may be damaged. */
 const REASON_CHARACTERS_MAX = 80;
-const REMEDY =
-  "stop it, move its data directory aside, start it again with --join <the URL of another node>";
 
 export interface QuarantineTarget {
   readonly parts: NodeComponents;
@@ -38,13 +34,11 @@ export function setUpQuarantine(
   { config, log }: Pick<Context, "config" | "log">,
 ): (why: string) => void {
   const { disk, service } = target.parts;
-  const remedy = withFlagsOf(config, REMEDY);
   const enter = (what: string) => {
-    const line = `this node's state differs from the majority's (${what}): ${remedy}`;
-    quarantine(target, line);
-    log.error(line);
-    const problem = what === ROLLBACK_REASON && unrecoverableError(target.parts, config, true);
-    if (problem) log.error(problem.message);
+    const line = `this node's state differs from the majority's (${what})`;
+    // Any client can read this, so it has no paths or member names.
+    quarantine(target, `${line}: its log says how to rebuild it`);
+    log.error(`${line}: stop it. ${adviceWhileOpen(target.parts, config, true)}`);
   };
   if (disk.list().includes(QUARANTINE_FILE)) {
     enter(printable(byteString(disk.read(QUARANTINE_FILE)).trim(), REASON_CHARACTERS_MAX));

@@ -17,7 +17,6 @@ import { damageAdvice } from "./bootstrap/diagnosis/at-start.ts";
 import { nodeDirectoryOf, prepareDataDirectory } from "./bootstrap/directory/data-directory.ts";
 import { listen, reserveAddresses, attachTlsOptions } from "./bootstrap/listen.ts";
 import { ROLLBACK_REASON } from "../service/cluster/rollback-detection.ts";
-import { withFlagsOf } from "./config/etcd/translate.ts";
 import { STOP_NOTICE_MS } from "./config/sizing.ts";
 import type { RunningServer } from "./process/lifetime.ts";
 import type { Log } from "./process/log.ts";
@@ -68,7 +67,7 @@ export function serve(options: ServeOptions): Promise<RunningServer> {
   return runStages(options).catch((cause: unknown) => {
     if (!(cause instanceof DamageError)) throw cause;
     const disk = new ReadOnlyNodeDisk(nodeDirectoryOf(config.dataDir));
-    const advice = withFlagsOf(config, damageAdvice(disk, config, cause.message));
+    const advice = damageAdvice(disk, config, cause.message);
     throw new StorageError(`${cause.message}. ${advice}`, { cause });
   });
 }

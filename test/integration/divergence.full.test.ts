@@ -8,7 +8,7 @@ import { until } from "../support/until.ts";
 
 const VALUE = "flipped-value";
 const VERSION = "flipped-version";
-const LINE = /state differs from the majority's .*: stop it, move its data directory aside,/;
+const LINE = /state differs from the majority's .*o rebuild/;
 
 let cluster: Cluster;
 beforeEach(async () => {

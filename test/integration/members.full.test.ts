@@ -318,10 +318,7 @@ test("a node refuses writes if its data is reverted to when it was the only memb
   founder.wipe();
   cpSync(copy, founder.dataDir, { recursive: true });
   founder.start();
-  await founder.process.waitForLog(
-    /put back to an older copy.*move its data directory aside/,
-    30_000,
-  );
+  await founder.process.waitForLog(/put back to an older copy.*To rebuild this node/, 30_000);
   const refused = await call(keyUrl(founder, "k"), { method: "PUT", body: { value: "lost" } });
   expect(refused.body).toMatchObject({ code: "CORRUPT", outcome: "not_applied" });
   await put(n2, "k", "v");

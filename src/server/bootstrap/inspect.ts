@@ -30,8 +30,10 @@ interface InspectedSnapshot extends SnapshotFile {
 export interface Inspection extends Pick<NodeFacts, "identity" | "configuration"> {
   /** The intact snapshots, oldest first. */
   readonly snapshots: readonly InspectedSnapshot[];
-  /** The log, up to the last entry that `recover` would keep. */
+  /** All readable entries, including those after any damage. */
   readonly entries: readonly Entry[];
+  /** The last entry that `recover` would keep. */
+  readonly lastIndex: number;
   /** One line for each damaged file. */
   readonly problems: readonly string[];
   /** What to do if the node cannot start as it is. */
@@ -77,11 +79,11 @@ export function inspectDisk(disk: ReadableDisk, path: string): Inspection {
 /** Adds what a start does not need to the report: older snapshots, and the log that they cover. */
 function inspectOnce(disk: ReadableDisk, path: string): Inspection {
   const names = disk.list();
-  if (classifyNodeFiles(names) === "none" && !hasRunIn(names)) {
+  if (["none", "joining"].includes(classifyNodeFiles(names)) && !hasRunIn(names)) {
     throw new StorageError(`${path} is not a node's data directory${etcdHintFor(path)}`);
   }
   const report = readDirectory(disk);
-  const { identity, configuration, damage, saved } = report;
+  const { identity, configuration, damage, saved, stranded, last } = report;
   const problems: string[] = [];
   const snapshots: InspectedSnapshot[] = [];
   for (const name of snapshotNames(disk).toReversed()) {
@@ -100,13 +102,12 @@ function inspectOnce(disk: ReadableDisk, path: string): Inspection {
     problems.push(`${name} is damaged and no longer used`);
   }
   if (report.isQuarantined) problems.push("the node is quarantined: its state diverged");
-  // If nothing is usable, the entries that are still readable are shown instead.
-  const usable = report.last.index === 0 ? report.stranded : saved.entries;
-  const entries = [...[...log.entries].filter(({ index }) => index <= saved.base.index), ...usable];
+  const covered = [...log.entries].filter(({ index }) => index <= saved.base.index);
+  const entries = [...covered, ...saved.entries, ...stranded.filter((it) => it.index > last.index)];
   const decision = decide(report);
   const { action } = decision;
   const advice = action === "start" ? null : { action, text: adviceFor(report, decision, path) };
-  return { identity, configuration, snapshots, entries, problems, advice };
+  return { identity, configuration, snapshots, entries, lastIndex: last.index, problems, advice };
 }
 
 /** Recognizes etcd's data directory, and its `member` directory. */

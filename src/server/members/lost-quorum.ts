@@ -50,7 +50,8 @@ export function warnIfNoLeader(
     if (nodeClock.now() - from < service.timeouts.silenceMs) return;
     log.warn(
       `no leader has reached this node: can the others reach ${self.peerUrl}? It listens on ` +
-        `${config.peerListen.map(formatAddress).join()}, and a majority must be running`,
+        `${config.peerListen.map(formatAddress).join()}, and a majority must be running ` +
+        "with its data. If that data is lost, see quorate recover --help",
     );
     job.cancel();
   });

@@ -134,7 +134,9 @@ function openMember(disk: Disk, dataDir: string): OpenMember {
   const report = readDirectory(disk);
   const { identity, configuration, last, damage, saved, snapshotName } = report;
   if (damage !== null && (identity !== null || hasRunIn(disk.list())))
-    throw new StorageError(`${damage}. ${adviceFor(report, decide(report), dataDir)}`);
+    throw new StorageError(
+      `${damage}. Leave it out, or repair it. ${adviceFor(report, decide(report), dataDir)}`,
+    );
   if (identity === null || configuration === null)
     throw new StorageError("it is not a data directory of Quorate");
   if (!identity.joined)

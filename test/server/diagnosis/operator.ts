@@ -32,8 +32,8 @@ export function rebuild(machine) {
 }
 
 function logEndOf(machine) {
-  const { entries, snapshots } = inspectDisk(machine.disk, machine.id);
-  const { index, term } = entries.at(-1) ?? snapshots.at(-1).meta;
+  const { entries, snapshots, lastIndex } = inspectDisk(machine.disk, machine.id);
+  const { index, term } = entries.find((it) => it.index === lastIndex) ?? snapshots.at(-1).meta;
   return { machine, index, term };
 }
 

@@ -3,6 +3,7 @@
  * followed, the cluster serves, it was never split, and no write was dropped in silence.
  */
 import { describe, expect, test } from "vitest";
+import { inspectDisk } from "../../../src/server/bootstrap/inspect.ts";
 import { CLUSTERS, history } from "./clusters.ts";
 import { Site } from "./machines.ts";
 import { followAdvice, rebuild, recoverAndStart } from "./operator.ts";
@@ -145,4 +146,28 @@ test.each([
   harm(site.machine(id), "all segments", "missing");
   await repair(site.machine(id));
   expect(site.machine(id).said.join()).toContain(text);
+});
+
+test.each([
+  ["one voter", "n1", null, "If there are any, stop them first"],
+  ["three voters", "n1", null, "If they have lost their quorum, keep this directory"],
+  ["two voters", "n1", "layout.json", /--initial-cluster-state.*etcdctl member add/],
+  ["one voter and a learner", "s", "quarantine.txt", "The only voter may have lost writes"],
+])("inspect of %s (%s, with %s) names the precaution", async (name, id, file, text) => {
+  const { site, harm } = await stopped(name);
+  const { disk } = site.machine(id);
+  harm(site.machine(id), "the newest segment", "missing");
+  if (file !== null) disk.corrupt(file, new Uint8Array());
+  expect(inspectDisk(disk, id).advice.text).toMatch(text);
+});
+
+test("inspect advises no restore for a node that is still joining", () => {
+  const { disk } = new Site("joining").add("n1", null, new Map([["joining.txt", Buffer.of(1)]]));
+  expect(() => inspectDisk(disk, "n1")).toThrow("is not a node's data directory");
+});
+
+test("inspect does not take entries without their snapshot for the end of the log", async () => {
+  const { site, harm } = await stopped("three converted voters");
+  harm(site.machine("n1"), "all snapshots", "missing");
+  expect(inspectDisk(site.machine("n1").disk, "n1").lastIndex).toBe(0);
 });

@@ -17,6 +17,6 @@ export function canRebuild(disk: ReadableDisk, config: Config, damage: string): 
 }
 
 export function damageAdvice(disk: ReadableDisk, config: Config, damage: string): string {
-  const report = { ...readDirectory(disk, config.name), damage };
+  const report = { ...readDirectory(disk, config.name), damage, isEtcd: config.convertsEtcdData };
   return adviceFor(report, decide(report, foundersOf(config)), config.dataDir);
 }

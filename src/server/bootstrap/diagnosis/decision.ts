@@ -18,6 +18,8 @@ export interface NodeFacts {
   /** Why the files cannot be used as they are, or null if they can. */
   readonly damage: string | null;
   readonly isQuarantined: boolean;
+  /** Whether the node runs with the flags of `quorate etcd`. */
+  readonly isEtcd: boolean;
 }
 
 /** docs/MEMBERS.md#how-a-node-starts has the table of these actions. */

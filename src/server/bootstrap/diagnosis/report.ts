@@ -16,6 +16,7 @@ import { requireLog } from "../../../core/storage/end-marker.ts";
 import { readStorage } from "../../../core/storage/open.ts";
 import { salvage, type Salvaged } from "../../../core/storage/salvage.ts";
 import { DamageError } from "../../../core/storage/storage-error.ts";
+import { LAYOUT_FILE } from "../directory/member-directory.ts";
 import type { NodeFacts } from "./decision.ts";
 
 export interface DirectoryReport extends NodeFacts, Salvaged {
@@ -53,6 +54,7 @@ export function readDirectory(disk: ReadableDisk, name: NodeId | null = null): D
     last: lastOf(log.saved),
     damage,
     isQuarantined: names.includes(QUARANTINE_FILE),
+    isEtcd: names.includes(LAYOUT_FILE),
     isSalvaged: log !== intact,
   };
 }

@@ -25,7 +25,7 @@ import { StorageError } from "../../../core/storage/storage-error.ts";
 import { type DurableFiles, durableFiles, replaceAtomically, unusedPath } from "./durable-files.ts";
 import { LAYOUT_VERSION } from "./startup-decision.ts";
 
-const LAYOUT_FILE = "layout.json";
+export const LAYOUT_FILE = "layout.json";
 
 /** A directory whose name sorts as the last WAL segment, so that etcd fails to open its log. */
 const WAL_BLOCKER = "ffffffffffffffff-ffffffffffffffff.wal";

@@ -35,7 +35,7 @@ export function refusalMessage(
       `move ${member} away to start with an empty member`,
     "no-identity":
       `${inMember === null ? dataDir : quorate} has a log or a snapshot, but no identity.json: ` +
-      "put that file back if you have it",
+      "put that file back if you have its latest version",
     "was-joining":
       `${dataDir} belongs to a node that was about to join a cluster: start it with --join ` +
       `again (or --initial-cluster-state existing), or remove ${JOIN_FILE} from ` +

@@ -88,7 +88,7 @@ export function translate(input: EtcdInput, env: Environment): TranslationResult
 /** Replaces the flags of `quorate serve` in a message by those of etcd, or else by variables. */
 export function withEtcdFlags(message: string): string {
   const existing = "--initial-cluster-state existing and all members in --initial-cluster";
-  const joining = message.replace(/--join <[^>]*>( in place of any --initial-cluster)?/g, existing);
+  const joining = message.replace(/--join <[^>]*>/g, existing);
   return joining.replace(/--([a-z][a-z\d-]*)/g, (whole, name: string) => {
     if (etcdFlags.has(name)) return whole;
     const found = [...etcdFlags].find(([, flag]) => {
