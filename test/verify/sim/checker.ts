@@ -3,6 +3,7 @@
  * what has changed since the node's previous check.
  */
 import { assert } from "../../../src/lib/assert.ts";
+import { salvage } from "../../../src/core/storage/salvage.ts";
 import { crc32c } from "../../../src/lib/crc32c.ts";
 import type { Core } from "../../../src/core/raft/core.ts";
 import type { Entry } from "../../../src/core/raft/entry.ts";
@@ -224,7 +225,9 @@ export class Checker {
   }
 
   private firstCommit({ index, term, kind, data }: Entry, counted: Configuration): void {
-    const isDurableOnQuorum = this.isDurableOnQuorum(index, term, counted);
+    const isDurableOnQuorum =
+      this.isDurableOnQuorum(index, term, counted) ||
+      isQuorum(counted, (who) => this.survivesPowerCut(who, index, term));
     assert(isDurableOnQuorum, () => `${index}@${term} is committed, but not durable on a quorum`);
     if (kind === "config") {
       this.configurations.committed({ index, configuration: decodeConfiguration(data) });
@@ -241,6 +244,19 @@ export class Checker {
   /** Whether the entry is durable on a quorum. */
   private isDurableOnQuorum(index: number, term: Term, config: Configuration): boolean {
     return isQuorum(config, (who) => this.seen.get(who)?.durable.get(index) === term);
+  }
+
+  /** A node records a completed write only in its next turn, which a pause or crash can prevent. */
+  private survivesPowerCut(who: string, index: number, term: Term): boolean {
+    if (this.seen.get(who)?.durable.get(index) === term) return true;
+    const node = [...this.processes.values()].find((each) => machineId(each) === who);
+    if (node === undefined || node.hasLost) return false;
+    return [() => 0, (bound: number) => bound - 1].every((below) => {
+      const disk = node.disk.fork(() => {});
+      disk.powerCut({ below });
+      const { saved } = salvage(disk, { suffix: "", isFinal: () => false });
+      return [...saved.entries].some((entry) => entry.index === index && entry.term === term);
+    });
   }
 
   private checkSnapshot({ snapshot }: Core, seen: ObservedState): void {

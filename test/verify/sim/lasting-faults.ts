@@ -98,10 +98,6 @@ export class LastingFaults {
   private restart(node: SimNode, downMs: number): void {
     // Another start would hide a rollback: see docs/DESIGN-NOTES.md#older-copies.
     if (!node.isRunning || node.isRolledBack) return;
-    // The checker learns of a completed write only in the node's next turn.
-    const hasUnseenWrite = node.life?.node["inbox"].some(({ type }) => type === "persisted");
-    if (hasUnseenWrite && !node.clock.isPaused)
-      return this.deps.events.after(0, () => this.restart(node, downMs));
     node.stop(this.deps.random.pick(["kill", "power"] as const));
     this.deps.events.after(downMs, () => {
       if (node.isPresent && !node.isRunning) node.start();
