@@ -6,7 +6,7 @@ import { HEADER_LINES_MAX } from "./limits.ts";
 import { valuesOf } from "./request.ts";
 
 /** Health checks may send an empty host, or an IPv6 address without brackets. */
-const HOST = /^(?:[\w.~%!$&'()*+,;=-]*|\[[\w:.%-]+\]|[\da-f:]+)(?::\d*)?$/i;
+const HOST = /^(?:[\w.~%!$&'()*+,;=-]*|\[[\w:.%-]+\]|[\da-f:.]+)(?::\d*)?$/i;
 const ABSOLUTE_URL = /^https?:\/\/([^:/?#][^/?#]*)\/?(.*)/i;
 
 /** Returns the path and query. Proxies may send an absolute URL, whose host replaces `Host`. */
@@ -26,7 +26,9 @@ export function checkMessage(request: IncomingMessage): HttpError | null {
   if (!url.startsWith("/") && url !== "*") return malformed("the URL is not a valid HTTP URL");
   const hosts = valuesOf(request, "host").length;
   if (hosts === 0 && httpVersion === "1.1") return malformed("the Host header is missing");
-  if (hosts > 1 || !HOST.test(headers.host ?? "")) return malformed("send one valid Host header");
+  // A Unix socket has no host, so its clients may send its path.
+  const isValid = HOST.test(headers.host ?? "") || request.socket.localPort === undefined;
+  if (hosts > 1 || !isValid) return malformed("send one valid Host header");
   return checkFraming(request);
 }
 

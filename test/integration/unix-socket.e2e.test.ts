@@ -77,3 +77,12 @@ test("concurrent TLS clients on a Unix socket are authenticated separately", asy
   );
   expect(statuses).toEqual([200, 403, 200, 403, 200, 403]);
 });
+
+test("a client may send the path of the socket as its Host", async () => {
+  node.start(onSocket());
+  await ready();
+  const dispatcher = new Agent({ connect: { socketPath: path } });
+  onTestFinished(() => dispatcher.destroy());
+  const options = { dispatcher, headers: { host: path } };
+  expect((await request("http://localhost/readyz", options)).statusCode).toBe(200);
+});
