@@ -36,8 +36,11 @@ export function onProgramSignal(
     const since = performance.now() - SPREAD_MS;
     spreading.add(signal);
     await sleep(SPREAD_MS, null, { ref: false });
+    const isForGroup = await witness.hasSeen(constants.signals[signal], since);
+    // That may have used up the record of a repeat, which libuv delivers after the shell's output.
+    await sleep(1);
     spreading.delete(signal);
-    return witness.hasSeen(constants.signals[signal], since);
+    return isForGroup;
   };
   const listener = (signal: NodeJS.Signals): void => {
     if (!spreading.has(signal)) handle(signal, judge(signal));
