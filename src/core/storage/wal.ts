@@ -240,18 +240,20 @@ export class Wal {
     };
     this.current = written;
     const finish = (): void => {
-      this.batches++;
-      this.bytesWritten += bytes.length;
-      this.keep(written, content.reset !== null);
       done();
       const batchesMin = bytes.length > SMALL_BATCH_BYTES ? SMALL_BATCHES_BEFORE_FILLER : 0;
       this.batchesUntilFiller = Math.max(this.batchesUntilFiller - 1, batchesMin);
       if (allowsFiller && this.batchesUntilFiller === 0) this.fill(written, () => this.flush());
       else this.flush();
     };
-    const markEnd = begins || commit?.isFinal ? this.options.markEnd : undefined;
-    const onWritten = markEnd ? () => markEnd(written, finish) : finish;
-    this.disk.writeAt(segmentName(sequence), { offset: location.offset, bytes }, onWritten);
+    this.disk.writeAt(segmentName(sequence), { offset: location.offset, bytes }, () => {
+      this.batches++;
+      this.bytesWritten += bytes.length;
+      this.keep(written, content.reset !== null);
+      const { markEnd } = this.options;
+      if (markEnd && (begins || commit?.isFinal)) markEnd(written, finish);
+      else finish();
+    });
   }
 
   /** Writes filler after the last batch, unless unused filler remains or the segment is full. */

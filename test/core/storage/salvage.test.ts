@@ -91,3 +91,10 @@ test("the end marker reveals a lost segment with a confirmed write, but not a cr
     requireLog(crashed, "second");
   });
 });
+
+test("the scrub knows of a written batch while the end marker is still moving", () => {
+  const { disk, scheduler, storage } = openRig(undefined, { markEnd: () => {} });
+  storage.wal.write({ hardState: null, reset: null, entries: [entry(1, 1)] }, () => {});
+  scheduler.settle();
+  expect(storage.wal.durable).toMatchObject([{ bytes: disk.size(segmentName(1)) }]);
+});
