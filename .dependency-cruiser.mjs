@@ -180,7 +180,7 @@ const platformFiles = [
   "^src/(cli|server|backup|etcd|client)/",
   "^src/http/(?!console/)",
   "^src/net/(grpc|listener|peer)/",
-  "/node-[^/]+\\.ts$",
+  "\\.nodejs\\.ts$",
 ];
 /** Deterministic packages, and the only part of the core that may import each. */
 const purePackages = [
@@ -237,7 +237,7 @@ export default {
     },
     {
       name: "no-node-modules-in-portable-code",
-      comment: "Import the modules of Node.js in a node-*.ts adapter.",
+      comment: "Import the modules of Node.js in a *.nodejs.ts adapter.",
       severity: "error",
       from: { path: "^src/", pathNot: platformFiles },
       to: { dependencyTypes: ["core"] },

@@ -8,7 +8,7 @@ import type { Key } from "../src/core/kv/mvcc/key.ts";
 import { Keyspace } from "../src/core/kv/mvcc/keyspace.ts";
 import { exceededQuota } from "../src/core/kv/prefix-growth.ts";
 import { PrefixQuotas } from "../src/core/kv/prefix-quotas.ts";
-import { nodeClock } from "../src/lib/node-clock.ts";
+import { nodeClock } from "../src/lib/clock.nodejs.ts";
 import { cpuSeconds } from "./child.ts";
 import { type BenchCluster, startCluster } from "./cluster.ts";
 import { writeAtFixedRate } from "./fixed-rate.ts";

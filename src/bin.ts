@@ -2,7 +2,7 @@
 /** The installed `quorate` command: checks the Node.js version, and then loads the program. */
 
 try {
-  await import("./client/node-version.ts");
+  await import("./client/nodejs-version.ts");
 } catch (error) {
   process.stderr.write(`${(error as Error).message}\n`);
   process.exit(1);

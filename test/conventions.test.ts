@@ -28,7 +28,7 @@ const inTests = sources.filter((source) => source.path.startsWith("test/"));
 const pure = inSrc.filter(
   ({ path }) =>
     /^src\/(lib|core\/(raft|kv|driver|storage|watch)|net\/http2)\//.test(path) &&
-    !/\/node-[^/]+\.ts$/.test(path),
+    !path.endsWith(".nodejs.ts"),
 );
 
 const bannedInSrc: readonly Ban[] = [

@@ -13,16 +13,7 @@ const KEYS_SECONDS = Number(process.env["KEYS_SECONDS"] ?? 60);
 const WATCH_SECONDS = Math.max(SECONDS, 5);
 
 export type Figure =
-  | "rate"
-  | "cpu"
-  | "p50"
-  | "p99"
-  | "p999"
-  | "longest"
-  | "time"
-  | "memory"
-  | "written"
-  | "idle";
+  "rate" | "cpu" | "p50" | "p99" | "p999" | "longest" | "time" | "memory" | "written" | "idle";
 export type Figures = Partial<Record<Figure, number>>;
 type Measure = (cluster: ServerCluster) => Promise<Figures>;
 

@@ -3,7 +3,7 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { type BuildOptions, build, type Plugin } from "rolldown";
 import { PACKAGE_FILES, readAsset, SHARED_FILES, UI_FOLDER } from "../../src/http/asset-files.ts";
-import { bcryptSource } from "../../src/service/auth/node-bcrypt-source.ts";
+import { bcryptSource } from "../../src/service/auth/bcrypt-source.nodejs.ts";
 import { startChunks } from "./chunks.ts";
 import { builtinsOnDemand, leanPackages } from "./lean-packages.ts";
 
@@ -37,7 +37,7 @@ const embedAssets: Plugin = {
 const embedBcrypt: Plugin = {
   name: "bcrypt-inside",
   load(id) {
-    if (!id.endsWith("/src/service/auth/node-bcrypt-source.ts")) return null;
+    if (!id.endsWith("/src/service/auth/bcrypt-source.nodejs.ts")) return null;
     return `export const bcryptSource = () => ${JSON.stringify(bcryptSource())};`;
   },
 };

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import type { ChunkingContext, CodeSplittingGroup } from "rolldown";
 
-const LAUNCH = ["client/node-version", "server/process/launch", "server/process/compile-cache"];
+const LAUNCH = ["client/nodejs-version", "server/process/launch", "server/process/compile-cache"];
 const SERVE = [
   "server/insecure-ports",
   "server/process/lifetime",
@@ -26,7 +26,7 @@ export function startChunks(root: string): CodeSplittingGroup {
     };
     const serve = loadedBy(SERVE);
     return [
-      ["node-version", loadedBy(LAUNCH.slice(0, 1))],
+      ["nodejs-version", loadedBy(LAUNCH.slice(0, 1))],
       ["launch", loadedBy(LAUNCH)],
       ["program", loadedBy(["cli/program"])],
       ["shared", new Set([...loadedBy(["client/index"])].filter((id) => serve.has(id)))],

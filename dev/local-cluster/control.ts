@@ -4,7 +4,7 @@ import { existsSync, rmSync } from "node:fs";
 import { connect, createServer, type Server } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { withSocketAddress } from "../../src/lib/node-unix-socket.ts";
+import { withSocketAddress } from "../../src/lib/unix-socket.nodejs.ts";
 
 /**
  * Responds to each line, with `error: …` if the handler rejects. Throws if another process already

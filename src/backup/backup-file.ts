@@ -4,7 +4,7 @@ import { isBolt } from "../etcd/files/bolt-format.ts";
 import { openFile, spoolToTempFile } from "../etcd/files/files.ts";
 import { UnsupportedError } from "../etcd/files/limit-violations.ts";
 import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
-import { describeFsError } from "../core/storage/node-files.ts";
+import { describeFsError } from "../core/storage/files.nodejs.ts";
 import { type BackupTarget, pathOf, type StoredBackup } from "./target.ts";
 import { OperatorError } from "../lib/operator-error.ts";
 import { decodeBackup } from "./backup-bytes.ts";

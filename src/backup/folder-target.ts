@@ -5,7 +5,7 @@ import { chmod, chown, mkdir, opendir, rename, rm, stat, writeFile } from "node:
 import { dirname, join } from "node:path";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { syncDirectory } from "../lib/node-files.ts";
+import { syncDirectory } from "../lib/files.nodejs.ts";
 import { NAMES_PER_SLICE } from "./archive-format.ts";
 import { type BackupTarget, CLUSTER_PREFIX, type StoredBackup, parseBackupName } from "./target.ts";
 

@@ -1,6 +1,6 @@
 /** Loads a past state from any kind of backup into memory, for commands that read it offline. */
 import { KvStore } from "../core/kv/store.ts";
-import { formatTime } from "../lib/node-time.ts";
+import { formatTime } from "../lib/time.nodejs.ts";
 import { OperatorError } from "../lib/operator-error.ts";
 import { ambiguityMessage } from "../service/history.ts";
 import type { BackupContent, ReadBackupOptions, RestorePoint } from "./backup-content.ts";

@@ -1,5 +1,5 @@
 /** Finds a time or revision in a timeline, or in those that it was restored from. */
-import { formatExactTime } from "../lib/node-time.ts";
+import { formatExactTime } from "../lib/time.nodejs.ts";
 import { OperatorError } from "../lib/operator-error.ts";
 import { comparePoints } from "./archive-format.ts";
 import type { ReadBackupOptions, RestorePoint } from "./backup-content.ts";

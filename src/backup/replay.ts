@@ -2,7 +2,7 @@
 import { type LogRange, WallClocks } from "../core/kv/mvcc/wall-clocks.ts";
 import type { KvStore } from "../core/kv/store.ts";
 import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
-import { formatTime } from "../lib/node-time.ts";
+import { formatTime } from "../lib/time.nodejs.ts";
 import { OperatorError } from "../lib/operator-error.ts";
 import { ambiguityMessage } from "../service/history.ts";
 import { isOneLog, joinClocks, type LogClocks, readClocks } from "./archive-clocks.ts";

@@ -4,7 +4,7 @@ import http from "node:http";
 import https from "node:https";
 import type { LookupFunction, Socket } from "node:net";
 import { getProfileName, parseKnownFiles } from "@smithy/core/config";
-import { decodePem } from "../lib/node-pem.ts";
+import { decodePem } from "../lib/pem.nodejs.ts";
 import { endpointOf } from "./s3-settings.ts";
 
 export interface S3Connection {

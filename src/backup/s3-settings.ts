@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
-import { unlessRefused } from "../lib/node-system.ts";
+import { unlessRefused } from "../lib/system.nodejs.ts";
 import { OperatorError } from "../lib/operator-error.ts";
 
 export interface S3Settings {

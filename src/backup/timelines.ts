@@ -3,7 +3,7 @@
  * only names, so it needs no secret key. See docs/DESIGN-NOTES.md#timelines.
  */
 import { must } from "../lib/assert.ts";
-import { formatTime } from "../lib/node-time.ts";
+import { formatTime } from "../lib/time.nodejs.ts";
 import {
   archiveFolder,
   beginsFork,

@@ -1,7 +1,7 @@
 /** Finds settings of `--backup-to` that work today, but fail when a backup is needed. */
 import { existsSync, realpathSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { readSystemFile } from "../lib/node-system.ts";
+import { readSystemFile } from "../lib/system.nodejs.ts";
 import { isS3 } from "./open-target.ts";
 
 /** Container runtimes create one of these files. */

@@ -3,7 +3,7 @@ import { Argument, InvalidArgumentError, Option } from "commander";
 import { parseEndpoint, withScheme } from "../client/endpoint.ts";
 import type { WatchEventKind } from "../client/index.ts";
 import { validateLeaseId } from "../client/values.ts";
-import { normalizeOrigin } from "../lib/node-url.ts";
+import { normalizeOrigin } from "../lib/url.nodejs.ts";
 import { parseChoice, parseDuration, parseList, UNIT_MS } from "../lib/parse.ts";
 
 /** The shortest time to live that the servers accept. */

@@ -1,10 +1,10 @@
 /** Prints the changes that `quorate history` has found, with their times. */
-import { formatTime } from "../lib/node-time.ts";
+import { formatTime } from "../lib/time.nodejs.ts";
 import type { HistoryQuery, HistorySource } from "./history-sources.ts";
 import { displayKey, type Output } from "./output.ts";
 import { warnIfEmpty } from "./session.ts";
 import { formatLocalTime } from "./times.ts";
-import { type Change, formatChange } from "./watch-command.ts";
+import { type Change, formatChange } from "./commands/watch.ts";
 
 /** A change, or a run of deletions from `change.key` to `lastKey`. */
 interface Row {

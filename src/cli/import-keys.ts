@@ -1,7 +1,7 @@
 /** Writes the keys of an import file in batched transactions, and reports skipped entries. */
 import { Buffer } from "node:buffer";
 import { QuorateError } from "../client/error.ts";
-import { bufferOf } from "../lib/node-text.ts";
+import { bufferOf } from "../lib/buffer.nodejs.ts";
 import type { DumpEntry, DumpKey } from "./dumps/dump-entry.ts";
 import { EXIT } from "./exit.ts";
 import { Progress } from "./progress.ts";

@@ -3,7 +3,7 @@
  * like its own, so a program gets only those that are passed explicitly. Only Linux lists them.
  */
 import { lstatSync, readdirSync, readlinkSync, statSync } from "node:fs";
-import { unlessRefused } from "../lib/node-system.ts";
+import { unlessRefused } from "../lib/system.nodejs.ts";
 
 /** Node.js marks higher descriptors only up to the first gap, so the others pass by themselves. */
 const MARKED_FD_MAX = 16;

@@ -6,8 +6,8 @@ import { Writable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ReadStream } from "node:tty";
 import { promisify } from "node:util";
-import { unlessRefused } from "../lib/node-system.ts";
-import { decodeText, endsWithLineFeed } from "../lib/node-text.ts";
+import { unlessRefused } from "../lib/system.nodejs.ts";
+import { decodeText, endsWithLineFeed } from "../lib/text.nodejs.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
 const STDIN = 0;

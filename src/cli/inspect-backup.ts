@@ -4,7 +4,7 @@ import { isS3 } from "../backup/open-target.ts";
 import { readStore } from "../backup/read-store.ts";
 import { isDamage } from "../backup/replay.ts";
 import { reasonOf } from "../backup/target.ts";
-import { formatTime } from "../lib/node-time.ts";
+import { formatTime } from "../lib/time.nodejs.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { oneLine, type Output } from "./output.ts";
 import { warn } from "./session.ts";

@@ -7,7 +7,7 @@ import { Identities } from "../backup/decryption.ts";
 import { inspectLocation, type LocationReport, type Moment } from "../backup/inspect-location.ts";
 import { isS3, splitObject } from "../backup/open-target.ts";
 import { CLUSTER_PREFIX, parseBackupName } from "../backup/target.ts";
-import { formatTime } from "../lib/node-time.ts";
+import { formatTime } from "../lib/time.nodejs.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { Output, oneLine } from "./output.ts";
 import { Progress } from "./progress.ts";

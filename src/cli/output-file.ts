@@ -1,8 +1,8 @@
 /** Writes large output to standard output, or to a file that appears only when it is durable. */
 import { open, rename, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
-import { syncDirectory } from "../lib/node-files.ts";
-import { describeFsError } from "../core/storage/node-files.ts";
+import { syncDirectory } from "../lib/files.nodejs.ts";
+import { describeFsError } from "../core/storage/files.nodejs.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
 export type WriteChunk = (chunk: Uint8Array) => Promise<void>;

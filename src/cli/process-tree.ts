@@ -9,7 +9,7 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { readdirSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { readSystemFile, unlessRefused } from "../lib/node-system.ts";
+import { readSystemFile, unlessRefused } from "../lib/system.nodejs.ts";
 import { hasAction } from "../server/process/signals.ts";
 import { inheritedStdio } from "./inherited-descriptors.ts";
 

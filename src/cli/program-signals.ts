@@ -8,7 +8,7 @@ import { constants } from "node:os";
 import { createInterface } from "node:readline";
 import type { Writable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
-import { unlessRefused } from "../lib/node-system.ts";
+import { unlessRefused } from "../lib/system.nodejs.ts";
 
 const NOT_PASSED_ON = new Set([
   // These cannot be caught, or suspend and resume the command with its job.

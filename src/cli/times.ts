@@ -2,8 +2,8 @@
 import { spawnSync } from "node:child_process";
 import { InvalidArgumentError } from "commander";
 import { parseDuration, UNIT_MS } from "../lib/parse.ts";
-import { formatTime, parseTime } from "../lib/node-time.ts";
-import { parseAbsoluteTime, splitTime, type TimeParts } from "../lib/node-time-parts.ts";
+import { formatTime, parseTime } from "../lib/time.nodejs.ts";
+import { parseAbsoluteTime, splitTime, type TimeParts } from "../lib/time-parts.nodejs.ts";
 import { integerParser } from "./argument-parsers.ts";
 
 /** A state in the past. */

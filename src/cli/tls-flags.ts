@@ -2,7 +2,7 @@
 import { resolve } from "node:path";
 import { Option } from "commander";
 import { secureContextOf, type TlsOptions } from "../client/tls-options.ts";
-import { type PemKind, readPemFile } from "../lib/node-pem.ts";
+import { type PemKind, readPemFile } from "../lib/pem.nodejs.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
 /** Paths of PEM files. */

@@ -1,6 +1,6 @@
 /** Normalizes the client's `QUORATE_*` environment variables, and warns about unknown ones. */
 import type { Command } from "commander";
-import { trimEnvValue } from "../lib/node-text.ts";
+import { trimEnvValue } from "../lib/text.nodejs.ts";
 import { nearestName } from "../lib/parse.ts";
 
 type Environment = Record<string, string | undefined>;

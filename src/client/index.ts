@@ -1,5 +1,5 @@
 /** The public exports of the client library. */
-import "./node-version.ts"; // Must be first: the other imports fail on an older Node.js.
+import "./nodejs-version.ts"; // Must be first: the other imports fail on an older Node.js.
 export type { CallOptions } from "./caller.ts";
 export { type Backup, type ClientOptions, type CompactResult, QuorateClient } from "./client.ts";
 export type {

@@ -1,7 +1,7 @@
 /** Responds to input that is not a valid HTTP request. */
 import { type ServerResponse, STATUS_CODES as REASONS } from "node:http";
 import type { Socket } from "node:net";
-import { nextResponseOf } from "../net/listener/node-internals.ts";
+import { nextResponseOf } from "../net/listener/nodejs-internals.ts";
 import {
   asParserFailure,
   type Failure,

@@ -2,7 +2,7 @@
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { Client } from "../net/listener/client.ts";
-import { onHeaderLines } from "../net/listener/node-internals.ts";
+import { onHeaderLines } from "../net/listener/nodejs-internals.ts";
 import { abortConnection } from "../net/listener/pipelining.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import type { RequestLayer, RequestScope } from "../net/request/scope.ts";

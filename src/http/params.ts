@@ -3,7 +3,7 @@ import { z } from "zod";
 import { keyFromBytes } from "../core/kv/mvcc/key.ts";
 import { uint64Of } from "../lib/bytes.ts";
 import { parseBoolean, parseDuration } from "../lib/parse.ts";
-import { parseTime } from "../lib/node-time.ts";
+import { parseTime } from "../lib/time.nodejs.ts";
 import { TIMEOUT_MAX_MS } from "../lib/timeouts.ts";
 import { LIST_ENTRIES_MAX, WAIT_MAX_MS } from "./limits.ts";
 

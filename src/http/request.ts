@@ -11,7 +11,7 @@ import type { AuthInfo } from "../core/kv/auth/users.ts";
 import { type Key, keyFromBytes } from "../core/kv/mvcc/key.ts";
 import { prefixRange } from "../core/kv/mvcc/query.ts";
 import type { AuditAction } from "../service/audit.ts";
-import { commonNameOf } from "../lib/node-tls.ts";
+import { commonNameOf } from "../lib/tls.nodejs.ts";
 import type { Call } from "../net/request/call.ts";
 import type { RequestScope } from "../net/request/scope.ts";
 import { parseCredentials } from "../service/auth/credentials.ts";

@@ -2,7 +2,7 @@
 import { randomBytes } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
-import { tlsConnectionOf } from "../lib/node-tls.ts";
+import { tlsConnectionOf } from "../lib/tls.nodejs.ts";
 import type { RequestStats } from "../lib/request-stats.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import type { Gate } from "../service/gate.ts";

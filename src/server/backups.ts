@@ -2,7 +2,7 @@
 import { type BackupSettings, backupRankOf, tickMsOf } from "../backup/archive-steps.ts";
 import { Archiver, type BackupSource } from "../backup/archiver.ts";
 import type { BackupTarget } from "../backup/target.ts";
-import { nodeClock } from "../lib/node-clock.ts";
+import { nodeClock } from "../lib/clock.nodejs.ts";
 import { nextSlice } from "../net/request/slices.ts";
 import type { Context } from "./context.ts";
 import type { NodeId } from "../core/raft/types.ts";

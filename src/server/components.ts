@@ -6,7 +6,7 @@ import type { KvResult, KvStore } from "../core/kv/store.ts";
 import type { PeerRegistry } from "../core/driver/identity.ts";
 import type { OpenNode } from "../core/driver/open-node.ts";
 import type { KvService } from "../service/kv-service.ts";
-import type { NodeDisk } from "../core/storage/node-disk.ts";
+import type { NodeDisk } from "../core/storage/disk.nodejs.ts";
 import type { HttpTransport } from "../net/peer/http-transport.ts";
 
 export interface NodeComponents {

@@ -1,6 +1,6 @@
 /** The first stage of startup: everything that depends only on the settings. */
 import { openBackupTarget } from "../backup/open-target.ts";
-import { checkNodeInternals } from "../net/listener/node-internals.ts";
+import { checkNodeInternals } from "../net/listener/nodejs-internals.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import { backupWarnings } from "../backup/warnings.ts";
 import type { Config } from "./config/config.ts";
@@ -8,13 +8,13 @@ import { maxClientConnections, memoryAllowances } from "./config/memory.ts";
 import { largeQuotaWarning, smallMemoryWarning } from "./config/sizing.ts";
 import { portsWithTls } from "./config/tls-settings.ts";
 import { clientServerLimits } from "../http/limits.ts";
-import { WorkProfiler } from "../lib/work-profiler.ts";
+import { WorkProfiler } from "./process/work-profiler.ts";
 import { clampToFdLimit, fdLimitWarning, openFileLimit } from "./process/descriptors.ts";
 import { cpuTimeMs } from "./process/event-loop-monitor.ts";
 import { freeMemory } from "./process/free-memory.ts";
-import { nodeClock } from "../lib/node-clock.ts";
-import { NameResolver } from "../lib/node-resolver.ts";
-import { Jobs } from "../lib/node-jobs.ts";
+import { nodeClock } from "../lib/clock.nodejs.ts";
+import { NameResolver } from "./process/name-resolver.ts";
+import { Jobs } from "../lib/jobs.nodejs.ts";
 import type { Log } from "./process/log.ts";
 import type { RequestLayer } from "../net/request/scope.ts";
 import type { SignedTokens } from "../service/auth/credentials.ts";

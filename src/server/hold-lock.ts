@@ -1,5 +1,5 @@
 /** Maintains the lock on the data directory of a running node. */
-import { createLockSocket, type LockEntry } from "../core/storage/node-lock.ts";
+import { createLockSocket, type LockEntry } from "../core/storage/lock.nodejs.ts";
 import type { NodeComponents } from "./components.ts";
 import type { Context } from "./context.ts";
 

@@ -18,7 +18,7 @@ import { failStop } from "./process/lifetime.ts";
 import { announceWaiting } from "./process/ready.ts";
 import type { NodeId } from "../core/raft/types.ts";
 import type { Gate } from "../service/gate.ts";
-import { type NodeDisk, openNodeDisk } from "../core/storage/node-disk.ts";
+import { type NodeDisk, openNodeDisk } from "../core/storage/disk.nodejs.ts";
 import { StorageError } from "../core/storage/storage-error.ts";
 import type { Context } from "./context.ts";
 import { RECOVERING_MESSAGE, unrecoverableError } from "./damage.ts";

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Config } from "./config/config.ts";
 import { timeoutsFor } from "../lib/timeouts.ts";
 import { hasRestoredState, isReplaying } from "../core/driver/restart.ts";
-import type { Jobs } from "../lib/node-jobs.ts";
+import type { Jobs } from "../lib/jobs.nodejs.ts";
 import { callWithTimeout, internalCall } from "../net/request/call.ts";
 import { asServiceError, ServiceError } from "../net/request/errors.ts";
 import type { Gate } from "../service/gate.ts";

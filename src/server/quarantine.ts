@@ -6,7 +6,7 @@ import { QUARANTINE_FILE } from "../core/driver/identity.ts";
 import { byteString, byteStringToBytes } from "../lib/bytes.ts";
 import { printable } from "../lib/text.ts";
 import type { Gate } from "../service/gate.ts";
-import { nodeClock } from "../lib/node-clock.ts";
+import { nodeClock } from "../lib/clock.nodejs.ts";
 import { type MemberDigests, DivergenceCheck } from "../service/cluster/divergence.ts";
 import { replaceFile } from "../core/storage/disk.ts";
 import type { NodeComponents } from "./components.ts";

@@ -1,9 +1,9 @@
 /** Creates the request layer of a node, with its log lines and its metrics. */
 import { clientServerLimits } from "../http/limits.ts";
 import { Guard, type GuardDeps } from "../lib/guard.ts";
-import { nodeClock } from "../lib/node-clock.ts";
+import { nodeClock } from "../lib/clock.nodejs.ts";
 import { Scheduler } from "../lib/scheduler.ts";
-import type { WorkProfiler } from "../lib/work-profiler.ts";
+import type { WorkProfiler } from "./process/work-profiler.ts";
 import { RequestLayer } from "../net/request/scope.ts";
 import type { FreeMemory } from "./process/free-memory.ts";
 import { failStop } from "./process/lifetime.ts";

@@ -8,9 +8,9 @@ import { describeTimeline, headsOf, type Timeline } from "../backup/timelines.ts
 import type { Member } from "../core/raft/types.ts";
 import { IDENTITY_FILE, type NodeIdentity, readIdentity } from "../core/driver/identity.ts";
 import type { Disk } from "../core/storage/disk.ts";
-import { ReadOnlyNodeDisk } from "../core/storage/node-disk.ts";
+import { ReadOnlyNodeDisk } from "../core/storage/disk.nodejs.ts";
 import { must } from "../lib/assert.ts";
-import { formatTime } from "../lib/node-time.ts";
+import { formatTime } from "../lib/time.nodejs.ts";
 import { AmbiguousArgumentError, OperatorError } from "../lib/operator-error.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Config } from "./config/config.ts";

@@ -1,5 +1,5 @@
 /** Warns if `--root-password` has no effect, because root has another password already. */
-import { verifyPassword } from "../service/auth/node-secrets.ts";
+import { verifyPassword } from "../service/auth/secrets.nodejs.ts";
 import type { NodeComponents } from "./components.ts";
 import type { Context } from "./context.ts";
 

@@ -11,7 +11,7 @@
  * - `openPeerPort`, `confirmFirstStart`: peers can identify the node, and check a new directory.
  * - `startServing`: Raft and the background jobs run.
  */
-import { ReadOnlyNodeDisk } from "../core/storage/node-disk.ts";
+import { ReadOnlyNodeDisk } from "../core/storage/disk.nodejs.ts";
 import { DamageError, StorageError } from "../core/storage/storage-error.ts";
 import { damageAdvice } from "./bootstrap/diagnosis/at-start.ts";
 import { nodeDirectoryOf, prepareDataDirectory } from "./bootstrap/directory/data-directory.ts";

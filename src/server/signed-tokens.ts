@@ -1,8 +1,8 @@
 /** Signs and verifies JWTs (RFC 7519), compatible with etcd's `--auth-token jwt,…`. */
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
 import type { AuthInfo } from "../core/kv/auth/users.ts";
-import { readPemFile } from "../lib/node-pem.ts";
-import { readFileBytes } from "../lib/node-text.ts";
+import { readPemFile } from "../lib/pem.nodejs.ts";
+import { readFileBytes } from "../lib/text.nodejs.ts";
 import { parseDuration, parseList } from "../lib/parse.ts";
 import type { SignedTokens } from "../service/auth/credentials.ts";
 import { nameToByteString, nameFromByteString } from "../service/auth/names.ts";

@@ -1,5 +1,5 @@
 /** Warns the operator when memory or disk space runs out. */
-import type { Jobs } from "../lib/node-jobs.ts";
+import type { Jobs } from "../lib/jobs.nodejs.ts";
 import type { KvService } from "../service/kv-service.ts";
 import { type ChildUsage, totalOf } from "../core/kv/mvcc/usage.ts";
 import { quotedName } from "../service/auth/names.ts";

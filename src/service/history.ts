@@ -1,7 +1,7 @@
 /** Converts between revisions and wall-clock times, which are Unix milliseconds. */
 import type { Candidates } from "../core/kv/mvcc/revision-times.ts";
 import type { KvStore } from "../core/kv/store.ts";
-import { formatExactTime, formatTime } from "../lib/node-time.ts";
+import { formatExactTime, formatTime } from "../lib/time.nodejs.ts";
 import type { ReadCall } from "../net/request/call.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import { checkRevisionReadable, revisionErrorDetails } from "../net/request/revisions.ts";

@@ -23,7 +23,7 @@ import { ServiceError } from "../net/request/errors.ts";
 import type { ReadBarrier, ReadGuarantee } from "./cluster/read-barrier.ts";
 import type { Traffic } from "./cluster/traffic.ts";
 import type { UsageQuery, UsageReport } from "../core/kv/mvcc/usage.ts";
-import { ContentHash } from "./node-content-hash.ts";
+import { ContentHash } from "./content-hash.nodejs.ts";
 import { checkRevisionReadable } from "../net/request/revisions.ts";
 import { refusalError } from "./refusals.ts";
 import type { Scheduler } from "../lib/scheduler.ts";

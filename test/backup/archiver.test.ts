@@ -11,7 +11,7 @@ import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { inspectLocation } from "../../src/backup/inspect-location.ts";
 import { readStore } from "../../src/backup/read-store.ts";
 import { timelinesIn } from "../../src/backup/select-timeline.ts";
-import { Jobs } from "../../src/lib/node-jobs.ts";
+import { Jobs } from "../../src/lib/jobs.nodejs.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { Lab, type LabOptions, putOf, within } from "../service/lab.ts";
 import { startArchiver } from "./scheduled-node.ts";

@@ -1,7 +1,7 @@
 /** Runs an archiver as a node does, on the real clock. */
 import { tickMsOf } from "../../src/backup/archive-steps.ts";
 import { Archiver } from "../../src/backup/archiver.ts";
-import { nodeClock } from "../../src/lib/node-clock.ts";
+import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 
 export function startArchiver({ source, target, settings, jobs, lines }): Archiver {
   const all = { backupMs: 86_400_000, partMs: 20, keep: 100, queueBytesMax: 1e8, ...settings };

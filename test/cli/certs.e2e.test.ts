@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { CertsFolder } from "../../src/server/tls/certs/folder.ts";
 import { parseRevocationLists } from "../../src/server/tls/certs/revoked.ts";
-import { lockDirectory } from "../../src/core/storage/node-lock.ts";
+import { lockDirectory } from "../../src/core/storage/lock.nodejs.ts";
 import { inProcess } from "./in-process.ts";
 import { printed, quorate } from "./run.ts";
 

@@ -1,7 +1,7 @@
 /** `quorate inspect`: etcd snapshots, and which fields of log entries it shows. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { printDirectoryReport } from "../../src/cli/inspect-output.ts";
 import { Output } from "../../src/cli/output.ts";

@@ -5,7 +5,7 @@ import { type AddressInfo, connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { lockAndRun } from "../../src/cli/lock-command.ts";
+import { lockAndRun } from "../../src/cli/commands/lock.ts";
 import { Output } from "../../src/cli/output.ts";
 import { QuorateClient } from "../../src/client/index.ts";
 import { until } from "../support/until.ts";

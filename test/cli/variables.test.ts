@@ -2,7 +2,7 @@
 import { Command } from "commander";
 import { expect, test } from "vitest";
 import { normalizeVariables, variableWarnings } from "../../src/cli/variables.ts";
-import { addServeCommand } from "../../src/cli/serve-command.ts";
+import { addServeCommand } from "../../src/cli/commands/serve.ts";
 
 const program = new Command();
 addServeCommand(program);

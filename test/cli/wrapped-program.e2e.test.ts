@@ -6,7 +6,7 @@ import { constants } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, describe, expect, onTestFinished, test } from "vitest";
-import { unlessRefused } from "../../src/lib/node-system.ts";
+import { unlessRefused } from "../../src/lib/system.nodejs.ts";
 import { cleanEnv } from "../support/node-process.ts";
 import { until } from "../support/until.ts";
 import { CliFixture } from "./fixture.ts";

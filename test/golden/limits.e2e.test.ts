@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { KvStore } from "../../src/core/kv/store.ts";
 import { SEGMENT_BYTES_MAX } from "../../src/server/config/sizing.ts";
 import { waitUntilDurable, withLockedDisk } from "../../src/server/bootstrap/offline-disk.ts";
-import { ContentHash } from "../../src/service/node-content-hash.ts";
+import { ContentHash } from "../../src/service/content-hash.nodejs.ts";
 import { openStorage } from "../../src/core/storage/open.ts";
 import { chunksOf, restored, run } from "../core/kv/fixtures.ts";
 import { fileOf, recordedBy, RELEASES } from "./releases.ts";

@@ -20,7 +20,7 @@ import {
   readIdentity,
   writeIdentity,
 } from "../../src/core/driver/identity.ts";
-import { nodeClock } from "../../src/lib/node-clock.ts";
+import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import { openOrRepair } from "../../src/core/driver/repair.ts";
 import { readBackup } from "../../src/backup/read-backup.ts";
 import { raftOptions, SEGMENT_BYTES_MAX, snapshotLimits } from "../../src/server/config/sizing.ts";

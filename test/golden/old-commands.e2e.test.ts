@@ -3,7 +3,7 @@
  * others. A different digest would quarantine it (docs/STORAGE.md).
  */
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, expect, test } from "vitest";
 import {
   type Command,

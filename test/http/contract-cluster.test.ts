@@ -1,7 +1,7 @@
 /** The API's behavior on followers, and in a cluster without a leader. */
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { keyFromBytes } from "../../src/core/kv/mvcc/key.ts";
-import { nodeClock } from "../../src/lib/node-clock.ts";
+import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import { Lab, type LabNode } from "../service/lab.ts";
 import { errorIn, Site } from "./site.ts";
 import { eventually } from "../support/until.ts";

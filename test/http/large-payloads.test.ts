@@ -1,5 +1,5 @@
 /** Large responses and bodies are processed incrementally, so other requests are not blocked. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { LargeJson, LazyArray } from "../../src/http/incremental-json.ts";
 import { JSON_NON_STRING_BYTES_MAX } from "../../src/lib/json-scanner.ts";

@@ -1,5 +1,5 @@
 /** The rules that client generators need. The full tier also builds and runs such clients. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { openApiDocument, OPERATIONS } from "../../dev/openapi/document.ts";
 import { durationPattern } from "../../dev/openapi/duration-pattern.ts";

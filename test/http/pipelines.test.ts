@@ -6,7 +6,7 @@ import Fastify from "fastify";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { PIPELINE_LIMITS } from "../../src/http/limits.ts";
 import { UNGUARDED } from "../../src/lib/guard.ts";
-import { nodeClock } from "../../src/lib/node-clock.ts";
+import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { limitPipelines } from "../../src/net/listener/pipelining.ts";
 import type { Backup } from "../../src/service/backups.ts";

@@ -2,7 +2,7 @@
 import { createServer, type IncomingMessage } from "node:http";
 import { connect, type Socket } from "node:net";
 import { expect, test } from "vitest";
-import { nodeClock } from "../../src/lib/node-clock.ts";
+import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { limitReading } from "../../src/net/listener/pipelining.ts";
 import { eventually } from "../support/until.ts";

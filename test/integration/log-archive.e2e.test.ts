@@ -6,7 +6,7 @@ import { buffer } from "node:stream/consumers";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { openTarget } from "../../src/backup/open-target.ts";
 import { readStore } from "../../src/backup/read-store.ts";
-import { ContentHash } from "../../src/service/node-content-hash.ts";
+import { ContentHash } from "../../src/service/content-hash.nodejs.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { printed, quorate } from "../cli/run.ts";
 import { contentOf } from "../service/backup-helpers.ts";

@@ -1,6 +1,6 @@
 /** Reading the CPU limit from imitated control groups. */
 import { expect, test, vi } from "vitest";
-import { cpuLimit } from "../../src/lib/node-system.ts";
+import { cpuLimit } from "../../src/lib/system.nodejs.ts";
 import { followCpuLimit } from "../../src/server/config/sizing.ts";
 
 const V1 = "5:cpuset:/other\n4:cpu,cpuacct:/pod/app\n0::/\n";

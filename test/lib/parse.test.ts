@@ -1,7 +1,8 @@
 /** The parsers for user-supplied values, and the text file reader. */
 import { Buffer } from "node:buffer";
 import { expect, test } from "vitest";
-import { decodeText, parseJson } from "../../src/lib/node-text.ts";
+import { parseJson } from "../../src/lib/json.nodejs.ts";
+import { decodeText } from "../../src/lib/text.nodejs.ts";
 import { withScheme } from "../../src/client/endpoint.ts";
 import { parseBoolean, parseDuration, parseList, parseSize } from "../../src/lib/parse.ts";
 import { SAVED_AS } from "../support/text-encodings.ts";

@@ -32,7 +32,7 @@ let copies = 0;
 const freshCopy = (path: string) => import(`../../src/${path}?${++copies}`);
 
 describe.each([
-  ["node", async () => (await freshCopy("lib/node-system.ts")).uptimeMs],
+  ["node", async () => (await freshCopy("lib/system.nodejs.ts")).uptimeMs],
   ["client", async () => (await freshCopy("client/clock.ts")).now],
 ])("the clock of the %s", (_, load) => {
   test.each([true, false])("counts only suspends (first read refused: %s)", async (first) => {

@@ -1,5 +1,5 @@
 /** The transient collections behave like Map and Set. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { TransientMap, TransientSet } from "../../src/lib/transient-map.ts";
 

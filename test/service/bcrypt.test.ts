@@ -3,7 +3,7 @@ import { compareSync } from "bcryptjs";
 import { expect, onTestFinished, test } from "vitest";
 import { extractBcryptHash } from "../../src/core/kv/auth/password-hash.ts";
 import { importUsers } from "../../src/service/auth/import-users.ts";
-import { hashPassword } from "../../src/service/auth/node-secrets.ts";
+import { hashPassword } from "../../src/service/auth/secrets.nodejs.ts";
 import { startEtcdSite } from "../etcd/api/etcd-site.ts";
 import { within } from "./lab.ts";
 

@@ -1,6 +1,6 @@
 /** A compaction is acknowledged once the reachable members have applied it. */
 import { expect, onTestFinished, test, vi } from "vitest";
-import { nodeClock } from "../../src/lib/node-clock.ts";
+import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import { SHORT_PROPAGATION_MS } from "../../src/service/auth/propagation.ts";
 import { Lab, putOf, within } from "./lab.ts";
 

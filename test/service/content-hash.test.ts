@@ -1,12 +1,12 @@
 /** The content hash depends only on the keys at its revision. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import { keyFromBytes } from "../../src/core/kv/mvcc/key.ts";
 import type { Command } from "../../src/core/kv/commands/command.ts";
 import type { Page, IncrementalRead } from "../../src/core/kv/mvcc/range.ts";
 import { KvStore } from "../../src/core/kv/store.ts";
-import { ContentHash } from "../../src/service/node-content-hash.ts";
+import { ContentHash } from "../../src/service/content-hash.nodejs.ts";
 import { apply, chunksOf, compact, del, put, restored } from "../core/kv/fixtures.ts";
 
 /** Runs all slices, and calls `between` after each but the last. */

@@ -1,5 +1,5 @@
 /** Builds overviews for in-process nodes, which exchange their reports directly. */
-import { nodeClock } from "../../src/lib/node-clock.ts";
+import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import type { NodeId } from "../../src/core/raft/types.ts";
 import { OverviewCollector } from "../../src/service/cluster/overview.ts";
 import { SelfReport, type ProcessStatus } from "../../src/service/cluster/self-report.ts";

@@ -2,7 +2,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { Clock, Millis } from "../../src/lib/clock.ts";
-import { nodeClock } from "../../src/lib/node-clock.ts";
+import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import { RateLimit } from "../../src/lib/rate-limit.ts";
 import { Passwords } from "../../src/service/auth/passwords.ts";
 import { Lab, within } from "./lab.ts";

@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { UNGUARDED } from "../../src/lib/guard.ts";
 import type { Millis } from "../../src/lib/clock.ts";
-import { nodeClock } from "../../src/lib/node-clock.ts";
+import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import { configurationOf } from "../../src/core/raft/membership.ts";
 import { asIndex, type NodeId } from "../../src/core/raft/types.ts";
 import { Propagation, SHORT_PROPAGATION_MS } from "../../src/service/auth/propagation.ts";

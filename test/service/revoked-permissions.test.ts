@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import type { AuthInfo } from "../../src/core/kv/auth/users.ts";
 import type { AuthChange } from "../../src/core/kv/auth/change.ts";
 import { prefixEnd } from "../../src/core/kv/mvcc/key.ts";
-import { nodeClock } from "../../src/lib/node-clock.ts";
+import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import type { Call, ReadCall } from "../../src/net/request/call.ts";
 import type { KvService } from "../../src/service/kv-service.ts";
 import type { NodeId } from "../../src/core/raft/types.ts";

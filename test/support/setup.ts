@@ -1,5 +1,5 @@
 /** Runs before each test file. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect } from "vitest";
 
 // All property tests have one fixed seed. `PROPERTY_SEED=7 make test` tries other inputs.

@@ -1,6 +1,7 @@
 /** Reads what `consul kv export` writes: an array of keys, with their values in base64. */
 import { buffer } from "node:stream/consumers";
-import { decodeText, InputError } from "../../lib/node-text.ts";
+import { InputError } from "../../lib/input-error.ts";
+import { decodeText } from "../../lib/text.nodejs.ts";
 import type { DumpEntry } from "./dump-entry.ts";
 import { decodeField } from "./json-lines.ts";
 import { entryLineNumbers, parseWholeJson } from "./json-values.ts";

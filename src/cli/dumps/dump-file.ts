@@ -3,7 +3,7 @@ import { Buffer } from "node:buffer";
 import { createReadStream, statSync } from "node:fs";
 import { pipeline, Readable } from "node:stream";
 import { createGunzip } from "node:zlib";
-import { InputError } from "../../lib/node-text.ts";
+import { InputError } from "../../lib/input-error.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { isStandardInput, standardInput } from "../input.ts";
 import type { DumpReader, DumpEntry } from "./dump-entry.ts";

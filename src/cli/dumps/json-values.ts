@@ -1,5 +1,7 @@
 /** Splits a file into JSON values, and tells an invalid entry from a file that is cut off. */
-import { decodeLines, InputError, jsonProblem, parseJson } from "../../lib/node-text.ts";
+import { InputError } from "../../lib/input-error.ts";
+import { jsonProblem, parseJson } from "../../lib/json.nodejs.ts";
+import { decodeLines } from "../../lib/text.nodejs.ts";
 
 /** A value, or the reason why it is invalid. `place` is where it begins, such as `line 3`. */
 export type JsonValue = { readonly place: string } & (

@@ -1,6 +1,6 @@
 /** Reads the string keys of Redis and Valkey dumps (RDB files). */
 import { MalformedError } from "../../lib/bytes.ts";
-import { InputError } from "../../lib/node-text.ts";
+import { InputError } from "../../lib/input-error.ts";
 import type { DumpEntry } from "./dump-entry.ts";
 import { RdbReader } from "./rdb-reader.ts";
 

@@ -2,7 +2,7 @@
 import type { KeyRecord } from "../../etcd/files/records.ts";
 import { IMPORT_PARTS_MAX } from "../../core/kv/commands/import.ts";
 import { keyAfter } from "../../core/kv/mvcc/key.ts";
-import { bufferOf } from "../../lib/node-text.ts";
+import { bufferOf } from "../../lib/buffer.nodejs.ts";
 import { type ImportedLeases, leaseIdToJson } from "./leases.ts";
 import type { ImportTarget } from "./target.ts";
 

@@ -7,7 +7,7 @@ import { type Key, keyAfter, prefixEnd } from "../../core/kv/mvcc/key.ts";
 import { type Page, runToCompletion } from "../../core/kv/mvcc/range.ts";
 import type { KeyValue, LeaseId } from "../../core/kv/mvcc/version.ts";
 import { byteString } from "../../lib/bytes.ts";
-import { formatTime } from "../../lib/node-time.ts";
+import { formatTime } from "../../lib/time.nodejs.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { historyAt } from "../history.ts";

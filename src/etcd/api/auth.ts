@@ -3,7 +3,7 @@ import type { AuthChange } from "../../core/kv/auth/change.ts";
 import { BCRYPT_COST_MAX, bcryptCostOf } from "../../core/kv/auth/password-hash.ts";
 import { type Permission, PERMISSION_TYPES, ROOT } from "../../core/kv/auth/users.ts";
 import { nameToByteString } from "../../service/auth/names.ts";
-import { newToken } from "../../service/auth/node-secrets.ts";
+import { newToken } from "../../service/auth/secrets.nodejs.ts";
 import type { Call } from "../../net/request/call.ts";
 import type { Backend } from "./backend.ts";
 import type { Handlers } from "./exchange.ts";

@@ -5,11 +5,11 @@ import {
   memberChangeByName,
 } from "../../service/cluster/member-changes.ts";
 import { distinctNodeId, nodeIdFromPeerUrl } from "../../service/cluster/member-names.ts";
-import { newMemberId } from "../../service/cluster/node-member-ids.ts";
+import { newMemberId } from "../../service/cluster/member-ids.nodejs.ts";
 import type { Handlers } from "./exchange.ts";
 import { etcdError } from "./errors.ts";
 import { type RpcError } from "../../net/grpc/status.ts";
-import { normalizeOrigin, PEER_URL_CHARS_MAX } from "../../lib/node-url.ts";
+import { normalizeOrigin, PEER_URL_CHARS_MAX } from "../../lib/url.nodejs.ts";
 import { isUnstartedMember, type MemberChange, peerUrlsOf } from "../../core/raft/change.ts";
 import { memberOf } from "../../core/raft/membership.ts";
 import { truncatedProfile } from "../../core/raft/profile.ts";

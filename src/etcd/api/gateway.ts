@@ -8,7 +8,7 @@ import type { Traffic } from "../../net/grpc/call.ts";
 import { parseGrpcTimeout } from "../../net/grpc/metadata.ts";
 import type { RpcCaller } from "../../net/grpc/rpc.ts";
 import { Code, RpcError } from "../../net/grpc/status.ts";
-import { commonNameOf } from "../../lib/node-tls.ts";
+import { commonNameOf } from "../../lib/tls.nodejs.ts";
 import { Client } from "../../net/listener/client.ts";
 import { hasBodyWithin } from "../../net/listener/http-message.ts";
 import { INLINE_WORK_BYTES } from "../../net/request/limits.ts";

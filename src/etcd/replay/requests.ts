@@ -8,7 +8,7 @@ import type { AuthInfo } from "../../core/kv/auth/users.ts";
 import type { Operation, Txn } from "../../core/kv/commands/operation.ts";
 import type { LeaseId } from "../../core/kv/mvcc/version.ts";
 import { RpcError } from "../../net/grpc/status.ts";
-import { bcrypt } from "../../service/auth/node-bcrypt.ts";
+import { bcrypt } from "../../service/auth/bcrypt.nodejs.ts";
 import { permissionOf } from "../api/auth.ts";
 import {
   clampToSafeInteger,

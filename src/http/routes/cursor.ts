@@ -13,7 +13,7 @@ import { crc32c } from "../../lib/crc32c.ts";
 import { isKeySize, type Key, keyFromBytes } from "../../core/kv/mvcc/key.ts";
 import { type PageQuery, spanOf } from "../../core/kv/mvcc/query.ts";
 import { scanForQuery } from "../../core/kv/mvcc/range.ts";
-import { bufferOf } from "../../lib/node-text.ts";
+import { bufferOf } from "../../lib/buffer.nodejs.ts";
 import type { ServiceError } from "../../net/request/errors.ts";
 import { invalidParam } from "../request.ts";
 

@@ -1,7 +1,7 @@
 /** The times of revisions, and the `at` parameter of reads. */
 import { z } from "zod";
 import { parseList } from "../../lib/parse.ts";
-import { formatTime } from "../../lib/node-time.ts";
+import { formatTime } from "../../lib/time.nodejs.ts";
 import {
   json,
   READ_ERRORS,

@@ -5,7 +5,7 @@ import type { PlainCommand } from "../../core/kv/commands/command.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
 import { type LeaseChoice, NO_LEASE } from "../../core/kv/commands/operation.ts";
 import type { LeaseId } from "../../core/kv/mvcc/version.ts";
-import { bufferOf } from "../../lib/node-text.ts";
+import { bufferOf } from "../../lib/buffer.nodejs.ts";
 import { ServiceError } from "../../net/request/errors.ts";
 import { textValue } from "../body.ts";
 import { HttpError, withHeaders } from "../errors.ts";

@@ -1,7 +1,7 @@
 /** Locks with fencing tokens. */
 import { createHash, randomBytes } from "node:crypto";
 import { z } from "zod";
-import { formatTime } from "../../lib/node-time.ts";
+import { formatTime } from "../../lib/time.nodejs.ts";
 import type { HeldLock, LockState } from "../../service/locks/locks.ts";
 import { LIST_ENTRIES_DEFAULT } from "../limits.ts";
 import { commonParams, duration, pageParams, ttl, wholeNumber } from "../params.ts";

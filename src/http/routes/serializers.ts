@@ -1,7 +1,7 @@
 /** Serializes keys and values for JSON responses: as text if valid UTF-8, otherwise as base64. */
 import { isUtf8 } from "node:buffer";
 import type { Key } from "../../core/kv/mvcc/key.ts";
-import { bufferOf } from "../../lib/node-text.ts";
+import { bufferOf } from "../../lib/buffer.nodejs.ts";
 import type { WithExpiry } from "../../service/reads.ts";
 import {
   storedValueBytes,

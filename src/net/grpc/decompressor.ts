@@ -1,6 +1,6 @@
 /** Decompresses requests. Two kilobytes can become two megabytes, which take long to decode. */
 import { gunzipSync } from "node:zlib";
-import { bufferOf } from "../../lib/node-text.ts";
+import { bufferOf } from "../../lib/buffer.nodejs.ts";
 import { RateLimit } from "../../lib/rate-limit.ts";
 import { INLINE_WORK_BYTES, workingMemoryBytes } from "../request/limits.ts";
 import type { RequestScope } from "../request/scope.ts";

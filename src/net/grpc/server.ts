@@ -1,8 +1,8 @@
 /** gRPC over HTTP/2 (gRPC's `PROTOCOL-HTTP2.md`): routes each call to its method. */
 import type { Socket } from "node:net";
 import type { Stream } from "../http2/stream.ts";
-import { addressOf, clientSubnet } from "../../lib/node-network.ts";
-import { commonNameOf } from "../../lib/node-tls.ts";
+import { addressOf, clientSubnet } from "../../lib/network.nodejs.ts";
+import { commonNameOf } from "../../lib/tls.nodejs.ts";
 import { printable } from "../../lib/text.ts";
 import { type CallOptions, GrpcCall, type Traffic } from "./call.ts";
 import { Decompressor } from "./decompressor.ts";

@@ -3,7 +3,7 @@ import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { HiddenField } from "../../lib/hidden-field.ts";
-import { addressOf, clientSubnet } from "../../lib/node-network.ts";
+import { addressOf, clientSubnet } from "../../lib/network.nodejs.ts";
 import type { RequestGuard } from "../../lib/scheduler.ts";
 
 const clients = new HiddenField<Socket, Client>();

@@ -1,6 +1,6 @@
 /** The policies that bound the number of connections: one for clients, one for peers. */
 import type { Socket } from "node:net";
-import { tlsConnectionOf } from "../../lib/node-tls.ts";
+import { tlsConnectionOf } from "../../lib/tls.nodejs.ts";
 import { FairShares } from "../../lib/fair-shares.ts";
 import { Client } from "./client.ts";
 

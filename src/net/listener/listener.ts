@@ -6,13 +6,13 @@ import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import { setImmediate } from "node:timers/promises";
 import type { FastifyInstance } from "fastify";
-import { nodeClock } from "../../lib/node-clock.ts";
+import { nodeClock } from "../../lib/clock.nodejs.ts";
 import { Scheduler } from "../../lib/scheduler.ts";
 import { TransientMap, TransientSet } from "../../lib/transient-map.ts";
 import { guardConnection } from "./client.ts";
 import type { ConnectionLimit } from "./connection-limits.ts";
 import { type Http2Options, Http2Server } from "./http2-server.ts";
-import { startTimeouts } from "./node-internals.ts";
+import { startTimeouts } from "./nodejs-internals.ts";
 import { createTlsAcceptor, registerPlaintext, type TlsOptions } from "./tls.ts";
 
 export interface ListenerOptions {

@@ -16,7 +16,7 @@ import { HiddenField } from "../../lib/hidden-field.ts";
 import { TransientSet } from "../../lib/transient-map.ts";
 import { hasBodyWithin, isSafe } from "./http-message.ts";
 import { Client, guardConnection } from "./client.ts";
-import { stopParser } from "./node-internals.ts";
+import { stopParser } from "./nodejs-internals.ts";
 
 type TimeBudget = Pick<Scheduler, "hasTime" | "defer" | "mayStart" | "deferStart" | "guard">;
 

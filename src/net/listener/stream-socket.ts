@@ -10,7 +10,7 @@ import { encodeFields } from "../http2/hpack.ts";
 import { ErrorCode } from "../http2/protocol.ts";
 import type { Stream } from "../http2/stream.ts";
 import { ByteWriter } from "../../lib/bytes.ts";
-import { registerTlsConnection, tlsConnectionOf } from "../../lib/node-tls.ts";
+import { registerTlsConnection, tlsConnectionOf } from "../../lib/tls.nodejs.ts";
 import type { RequestGuard, Scheduler } from "../../lib/scheduler.ts";
 import { guardConnection } from "./client.ts";
 

@@ -3,10 +3,10 @@ import { constants, type X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { createServer, type SecureContextOptions, type TLSSocket } from "node:tls";
 import { certificateProblem } from "../../client/tls-problem.ts";
-import { explainOpenSslRejection } from "../../lib/node-openssl-quirks.ts";
-import { addressOf } from "../../lib/node-network.ts";
-import { registerTlsConnection, type TlsRefusal } from "../../lib/node-tls.ts";
-import { underlyingSocket } from "./node-internals.ts";
+import { explainOpenSslRejection } from "../../lib/openssl-quirks.nodejs.ts";
+import { addressOf } from "../../lib/network.nodejs.ts";
+import { registerTlsConnection, type TlsRefusal } from "../../lib/tls.nodejs.ts";
+import { underlyingSocket } from "./nodejs-internals.ts";
 
 interface Credentials {
   readonly options: SecureContextOptions;

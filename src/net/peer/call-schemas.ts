@@ -7,7 +7,7 @@ import {
   MalformedError,
 } from "../../lib/bytes.ts";
 import { checked, mapped, merged, type ValueOf } from "../../lib/codec.ts";
-import { isClientUrl, isPeerUrl } from "../../lib/node-url.ts";
+import { isClientUrl, isPeerUrl } from "../../lib/url.nodejs.ts";
 import { isPlainName } from "../../lib/text.ts";
 import type { MemberChange } from "../../core/raft/change.ts";
 import {

@@ -2,7 +2,7 @@
 import type { buildConnector, Dispatcher } from "undici";
 import { assert } from "../../lib/assert.ts";
 import type { Histogram } from "../../lib/histogram.ts";
-import { isPeerUrl } from "../../lib/node-url.ts";
+import { isPeerUrl } from "../../lib/url.nodejs.ts";
 import type { Random } from "../../lib/random.ts";
 import { isPlainName } from "../../lib/text.ts";
 import { timeoutsFor } from "../../lib/timeouts.ts";

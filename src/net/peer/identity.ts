@@ -4,7 +4,7 @@
  * name, or a node has lost its data directory.
  */
 import { hash } from "node:crypto";
-import { isPeerUrl, PEER_URL_CHARS_MAX } from "../../lib/node-url.ts";
+import { isPeerUrl, PEER_URL_CHARS_MAX } from "../../lib/url.nodejs.ts";
 import { isPlainName, printable } from "../../lib/text.ts";
 import { isRecovering } from "../../core/raft/recovering.ts";
 import { isNodeId, type NodeId } from "../../core/raft/types.ts";

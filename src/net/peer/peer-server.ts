@@ -7,8 +7,8 @@ import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest }
 import { isRecovering } from "../../core/raft/recovering.ts";
 import { assert, must } from "../../lib/assert.ts";
 import { MalformedError } from "../../lib/bytes.ts";
-import { nodeClock } from "../../lib/node-clock.ts";
-import { urlHostname, isValidForAnyHost, tlsConnectionOf } from "../../lib/node-tls.ts";
+import { nodeClock } from "../../lib/clock.nodejs.ts";
+import { urlHostname, isValidForAnyHost, tlsConnectionOf } from "../../lib/tls.nodejs.ts";
 import { Scheduler } from "../../lib/scheduler.ts";
 import { isPlainName } from "../../lib/text.ts";
 import { timeoutsFor } from "../../lib/timeouts.ts";

@@ -1,7 +1,7 @@
 /** The context of a request to the service, the same for every front end. */
 import type { AuthInfo } from "../../core/kv/auth/users.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
-import { nodeClock } from "../../lib/node-clock.ts";
+import { nodeClock } from "../../lib/clock.nodejs.ts";
 import type { RequestScope } from "./scope.ts";
 
 export interface Call {

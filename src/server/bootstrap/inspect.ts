@@ -6,7 +6,7 @@ import { must } from "../../lib/assert.ts";
 import { catchMalformed, NewerFormatError } from "../../lib/bytes.ts";
 import type { Entry } from "../../core/raft/entry.ts";
 import type { ReadableDisk } from "../../core/storage/disk.ts";
-import { ReadOnlyNodeDisk } from "../../core/storage/node-disk.ts";
+import { ReadOnlyNodeDisk } from "../../core/storage/disk.nodejs.ts";
 import { recoverLog } from "../../core/storage/recovery.ts";
 import { segmentSequence } from "../../core/storage/segment.ts";
 import {

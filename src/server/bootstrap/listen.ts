@@ -7,7 +7,7 @@ import type { FastifyInstance } from "fastify";
 import { must } from "../../lib/assert.ts";
 import type { Binding, Listener } from "../../net/listener/listener.ts";
 import type { TlsOptions } from "../../net/listener/tls.ts";
-import { isListening } from "../../lib/node-unix-socket.ts";
+import { isListening } from "../../lib/unix-socket.nodejs.ts";
 import {
   type Address,
   formatAddress,

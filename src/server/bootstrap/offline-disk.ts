@@ -1,5 +1,5 @@
 /** Locked access to a data directory whose node is not running. */
-import { type NodeDisk, openNodeDisk } from "../../core/storage/node-disk.ts";
+import { type NodeDisk, openNodeDisk } from "../../core/storage/disk.nodejs.ts";
 import { StorageError } from "../../core/storage/storage-error.ts";
 
 /**

@@ -4,12 +4,14 @@
  */
 import { existsSync } from "node:fs";
 import { type Command, Option } from "commander";
-import { InputError, lineAt, parseJson, trimEnvValue } from "../../lib/node-text.ts";
+import { InputError } from "../../lib/input-error.ts";
+import { parseJson } from "../../lib/json.nodejs.ts";
+import { lineAt, trimEnvValue } from "../../lib/text.nodejs.ts";
 import { withScheme } from "../../client/endpoint.ts";
-import { normalizeUrl } from "../../lib/node-url.ts";
+import { normalizeUrl } from "../../lib/url.nodejs.ts";
 import { nearestName } from "../../lib/parse.ts";
 import type { NodeId } from "../../core/raft/types.ts";
-import { PASSWORD_CHARS_MAX } from "../../service/auth/node-secrets.ts";
+import { PASSWORD_CHARS_MAX } from "../../service/auth/secrets.nodejs.ts";
 import {
   type Address,
   formatAddress,

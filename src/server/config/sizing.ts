@@ -1,6 +1,6 @@
 /** Limits that are derived from the available memory and disk space, or fixed. */
-import type { Jobs } from "../../lib/node-jobs.ts";
-import { cpuLimit } from "../../lib/node-system.ts";
+import type { Jobs } from "../../lib/jobs.nodejs.ts";
+import { cpuLimit } from "../../lib/system.nodejs.ts";
 import type { Config } from "./config.ts";
 import {
   availableBytes,

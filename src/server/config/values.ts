@@ -2,9 +2,9 @@
 import { resolve } from "node:path";
 import { z } from "zod";
 import { withScheme } from "../../client/endpoint.ts";
-import { formatExactTime } from "../../lib/node-time.ts";
-import { parseAbsoluteTime } from "../../lib/node-time-parts.ts";
-import { normalizeOrigin, normalizeUrl } from "../../lib/node-url.ts";
+import { formatExactTime } from "../../lib/time.nodejs.ts";
+import { parseAbsoluteTime } from "../../lib/time-parts.nodejs.ts";
+import { normalizeOrigin, normalizeUrl } from "../../lib/url.nodejs.ts";
 import {
   parseBoolean,
   parseChoice,

@@ -1,5 +1,5 @@
 /** Tells the operator and the clients why a node has no leader. */
-import { nodeClock } from "../../lib/node-clock.ts";
+import { nodeClock } from "../../lib/clock.nodejs.ts";
 import type { Gate } from "../../service/gate.ts";
 import type { NodeComponents } from "../components.ts";
 import { formatAddress } from "../config/values.ts";

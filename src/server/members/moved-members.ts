@@ -2,7 +2,7 @@
 import type { Dispatcher } from "undici";
 import { asCallError } from "../../service/cluster/leader-calls.ts";
 import type { Config } from "../config/config.ts";
-import type { Jobs } from "../../lib/node-jobs.ts";
+import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import { memberOf } from "../../core/raft/membership.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import { PeerCallError } from "../../net/peer/peer-link.ts";

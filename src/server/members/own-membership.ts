@@ -1,5 +1,5 @@
 /** Handles this node's own address change, leadership transfer at shutdown, and removal. */
-import type { Jobs } from "../../lib/node-jobs.ts";
+import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import { memberOf } from "../../core/raft/membership.ts";
 import { internalCall } from "../../net/request/call.ts";
 import { ServiceError } from "../../net/request/errors.ts";

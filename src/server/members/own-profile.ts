@@ -2,7 +2,7 @@
 import { profileOf } from "../bootstrap/local-identity.ts";
 import { FORMAT_3 } from "../../core/kv/format.ts";
 import type { KvStore } from "../../core/kv/store.ts";
-import type { Jobs } from "../../lib/node-jobs.ts";
+import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import { isChangeApplied } from "../../core/raft/change.ts";
 import { isJoint, memberOf } from "../../core/raft/membership.ts";
 import { internalCall } from "../../net/request/call.ts";

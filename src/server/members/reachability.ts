@@ -1,7 +1,7 @@
 /** Warns if members of a cluster do not reach each other. */
 import type { Config } from "../config/config.ts";
-import type { Jobs } from "../../lib/node-jobs.ts";
-import { urlHostname } from "../../lib/node-tls.ts";
+import type { Jobs } from "../../lib/jobs.nodejs.ts";
+import { urlHostname } from "../../lib/tls.nodejs.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import type { MemberView } from "../../service/cluster/cluster-view.ts";
 import type { NodeComponents } from "../components.ts";

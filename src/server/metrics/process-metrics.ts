@@ -1,7 +1,7 @@
 /** The standard process metrics of Prometheus clients. */
 import { readdir } from "node:fs/promises";
 import { getHeapStatistics } from "node:v8";
-import { residentBytes, unlessRefused } from "../../lib/node-system.ts";
+import { residentBytes, unlessRefused } from "../../lib/system.nodejs.ts";
 import { counter, gauge, type MetricTable } from "./registry.ts";
 
 interface ProcessLimits {

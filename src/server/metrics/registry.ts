@@ -4,7 +4,7 @@
  */
 import { type Metric, Registry } from "prom-client";
 import type { Histogram } from "../../lib/histogram.ts";
-import { nodeClock } from "../../lib/node-clock.ts";
+import { nodeClock } from "../../lib/clock.nodejs.ts";
 import { memoizeFor } from "../../lib/memoize.ts";
 
 export type Labels = Readonly<Record<string, string>>;

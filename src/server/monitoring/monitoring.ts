@@ -1,10 +1,10 @@
 /** Collects a node's metrics and events, and builds the cluster overview from them. */
-import { residentBytes } from "../../lib/node-system.ts";
+import { residentBytes } from "../../lib/system.nodejs.ts";
 import packageJson from "../../../package.json" with { type: "json" };
 import { ETCD_VERSION } from "../../etcd/api/backend.ts";
 import { Histogram } from "../../lib/histogram.ts";
-import { nodeClock } from "../../lib/node-clock.ts";
-import type { WorkProfiler } from "../../lib/work-profiler.ts";
+import { nodeClock } from "../../lib/clock.nodejs.ts";
+import type { WorkProfiler } from "../process/work-profiler.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import { type Overview, OverviewCollector } from "../../service/cluster/overview.ts";
 import { SelfReport, type ProcessStatus } from "../../service/cluster/self-report.ts";

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { IDENTITY_FILE } from "../../core/driver/identity.ts";
 import type { SavedState } from "../../core/raft/options.ts";
 import type { Disk } from "../../core/storage/disk.ts";
-import { checkSameInode, describeFsError } from "../../core/storage/node-files.ts";
+import { checkSameInode, describeFsError } from "../../core/storage/files.nodejs.ts";
 import { segmentSequence } from "../../core/storage/segment.ts";
 import { StorageError } from "../../core/storage/storage-error.ts";
 import { EMPTY_WRITE, Wal } from "../../core/storage/wal.ts";

@@ -14,7 +14,7 @@ import type { SavedState } from "../../core/raft/options.ts";
 import { tally } from "../../core/raft/quorum.ts";
 import type { Configuration, NodeId, Position } from "../../core/raft/types.ts";
 import type { Disk } from "../../core/storage/disk.ts";
-import { ReadOnlyNodeDisk } from "../../core/storage/node-disk.ts";
+import { ReadOnlyNodeDisk } from "../../core/storage/disk.nodejs.ts";
 import { verifySnapshot } from "../../core/storage/snapshot-files.ts";
 import { StorageError } from "../../core/storage/storage-error.ts";
 import { adviceFor } from "../bootstrap/diagnosis/advice.ts";

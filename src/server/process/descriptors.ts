@@ -2,7 +2,7 @@
  * Fits the connection limits to the file descriptor limit (`ulimit -n`). Client connections are
  * limited first, to leave descriptors for peers and data files.
  */
-import { unlessRefused } from "../../lib/node-system.ts";
+import { unlessRefused } from "../../lib/system.nodejs.ts";
 
 export interface ConnectionLimits {
   /** Connections beyond this limit are accepted only to send them an error. */

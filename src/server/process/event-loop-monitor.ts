@@ -4,9 +4,9 @@
  * steal time as CPU time, which can cause false reports.
  */
 import { PerformanceObserver } from "node:perf_hooks";
-import { unlessRefused } from "../../lib/node-system.ts";
+import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { Histogram } from "../../lib/histogram.ts";
-import type { WorkSample, LoopIteration, WorkProfiler } from "../../lib/work-profiler.ts";
+import type { WorkSample, LoopIteration, WorkProfiler } from "./work-profiler.ts";
 import type { Log } from "./log.ts";
 
 /** The time between two checks. A check is late if the event loop was blocked. */

@@ -2,7 +2,7 @@
  * Measures the free memory, and collects garbage before it runs out. V8 does not know the limit,
  * and large writes leave tens of megabytes of byte arrays while it marks in the background.
  */
-import { readSystemFile } from "../../lib/node-system.ts";
+import { readSystemFile } from "../../lib/system.nodejs.ts";
 import { machineMemoryBytes } from "./heap-limit.ts";
 import { allocatedBytes, collectGarbage } from "./v8-flags.ts";
 

@@ -8,7 +8,7 @@
 import { totalmem } from "node:os";
 import { basename } from "node:path";
 import { getHeapStatistics } from "node:v8";
-import { cgroupReader, readSystemFile, unlessRefused } from "../../lib/node-system.ts";
+import { cgroupReader, readSystemFile, unlessRefused } from "../../lib/system.nodejs.ts";
 
 const MIB = 1024 * 1024;
 /** The commands that build a state in memory. */

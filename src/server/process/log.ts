@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, openSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import "./hostname-fallback.ts";
 import { type DestinationStream, type Logger, pino, stdTimeFunctions } from "pino";
-import { InputError } from "../../lib/node-text.ts";
+import { InputError } from "../../lib/input-error.ts";
 import { LogSink } from "./log-sink.ts";
 
 export type Log = Logger;

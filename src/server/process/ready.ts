@@ -1,7 +1,7 @@
 /** Announces that the node serves clients: in the log, and to systemd. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { nodeClock } from "../../lib/node-clock.ts";
+import { nodeClock } from "../../lib/clock.nodejs.ts";
 import type { Log } from "./log.ts";
 
 const CHECK_MS = 20;

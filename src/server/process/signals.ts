@@ -1,6 +1,6 @@
 /** The signals that end a process, and their exit codes. */
 import { constants } from "node:os";
-import { readSystemFile } from "../../lib/node-system.ts";
+import { readSystemFile } from "../../lib/system.nodejs.ts";
 
 /** The exit code that shells use for a program that a signal has ended. */
 export function exitCodeOf(signal: NodeJS.Signals): number {

@@ -9,7 +9,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { urlHostname, isValidForAnyHost } from "../../lib/node-tls.ts";
+import { urlHostname, isValidForAnyHost } from "../../lib/tls.nodejs.ts";
 import type { Config } from "../config/config.ts";
 import { asAddress } from "../config/values.ts";
 import type { Log } from "../process/log.ts";

@@ -6,8 +6,8 @@ import type { LookupFunction } from "node:net";
 import { type PeerCertificate, TLSSocket } from "node:tls";
 import { buildConnector } from "undici";
 import { isPlaintextResponse, tlsProblem } from "../../client/tls-problem.ts";
-import { SELF_SIGNED_ERROR_CODE } from "../../lib/node-openssl-quirks.ts";
-import { isValidForAnyHost } from "../../lib/node-tls.ts";
+import { SELF_SIGNED_ERROR_CODE } from "../../lib/openssl-quirks.nodejs.ts";
+import { isValidForAnyHost } from "../../lib/tls.nodejs.ts";
 import type { LiveCredentials } from "./live-credentials.ts";
 import type { CertificateCheck } from "./trust.ts";
 

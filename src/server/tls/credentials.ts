@@ -6,10 +6,11 @@ import {
   isMistakenForSelfSigned,
   NO_SIGNATURE_USAGE_MESSAGE,
   SAME_SUBJECT_MESSAGE,
-} from "../../lib/node-openssl-quirks.ts";
-import { type PemKind, readPemFile } from "../../lib/node-pem.ts";
-import { unlessRefused } from "../../lib/node-system.ts";
-import { InputError, readFileBytes } from "../../lib/node-text.ts";
+} from "../../lib/openssl-quirks.nodejs.ts";
+import { type PemKind, readPemFile } from "../../lib/pem.nodejs.ts";
+import { unlessRefused } from "../../lib/system.nodejs.ts";
+import { InputError } from "../../lib/input-error.ts";
+import { readFileBytes } from "../../lib/text.nodejs.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import { pemBlock, trustAnchor } from "./trust.ts";
 import { isInDate, nameIn, validitiesOf, type Validity } from "./validity.ts";

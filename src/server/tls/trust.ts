@@ -2,7 +2,7 @@
 import { X509Certificate } from "node:crypto";
 import type { TLSSocket } from "node:tls";
 import { certificateProblem } from "../../client/tls-problem.ts";
-import { isValidForAnyHost } from "../../lib/node-tls.ts";
+import { isValidForAnyHost } from "../../lib/tls.nodejs.ts";
 import type { Revocations } from "./revocations.ts";
 import { isInDate } from "./validity.ts";
 

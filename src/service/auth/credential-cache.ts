@@ -1,7 +1,7 @@
 /** Caches verified passwords and signed tokens, because verification is slow. */
 import type { AuthInfo } from "../../core/kv/auth/users.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { hashToken, newToken } from "./node-secrets.ts";
+import { hashToken, newToken } from "./secrets.nodejs.ts";
 import type { Password } from "./passwords.ts";
 
 /**

@@ -11,7 +11,7 @@ import { callWithTimeout } from "../../net/request/call.ts";
 import { asServiceError, ServiceError } from "../../net/request/errors.ts";
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import { nameToByteString } from "./names.ts";
-import { hashForEtcd, hashToken } from "./node-secrets.ts";
+import { hashForEtcd, hashToken } from "./secrets.nodejs.ts";
 import { type Password, Passwords } from "./passwords.ts";
 import type { Permissions } from "./permissions.ts";
 import { type CachedCredential, CredentialCache } from "./credential-cache.ts";

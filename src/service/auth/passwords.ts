@@ -5,7 +5,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { RateLimit } from "../../lib/rate-limit.ts";
 import { FairShares } from "../../lib/fair-shares.ts";
 import { ServiceError } from "../../net/request/errors.ts";
-import { hashToken, verifyPassword, newToken } from "./node-secrets.ts";
+import { hashToken, verifyPassword, newToken } from "./secrets.nodejs.ts";
 
 export interface Password {
   readonly user: string;

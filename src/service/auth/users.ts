@@ -10,7 +10,7 @@ import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import { accessRefused, refusalError } from "../refusals.ts";
 import type { Authenticator, AuthenticatorDeps } from "./credentials.ts";
 import { nameToByteString, nameFromByteString, tokenId } from "./names.ts";
-import { hashPassword, hashToken, newToken, PASSWORD_CHARS_MAX } from "./node-secrets.ts";
+import { hashPassword, hashToken, newToken, PASSWORD_CHARS_MAX } from "./secrets.nodejs.ts";
 import type { Password } from "./passwords.ts";
 import type { Propagation } from "./propagation.ts";
 import type { Scheduler } from "../../lib/scheduler.ts";

@@ -1,12 +1,12 @@
 /** Validates membership changes, and turns the leader's rejections into client errors. */
-import { isPeerUrl, normalizeOrigin, PEER_URL_CHARS_MAX } from "../../lib/node-url.ts";
+import { isPeerUrl, normalizeOrigin, PEER_URL_CHARS_MAX } from "../../lib/url.nodejs.ts";
 import { isPlainName, PLAIN_NAME } from "../../lib/text.ts";
 import type { ChangeProblem, MemberChange } from "../../core/raft/change.ts";
 import { truncatedProfile } from "../../core/raft/profile.ts";
 import type { ChangeRefusal } from "../../core/raft/reconfigure.ts";
 import { isNodeId, NODE_ID, NODE_ID_RULE, type NodeId } from "../../core/raft/types.ts";
 import { ServiceError } from "../../net/request/errors.ts";
-import { newMemberId } from "./node-member-ids.ts";
+import { newMemberId } from "./member-ids.nodejs.ts";
 
 /** Used in the request schemas of the APIs. */
 export const MEMBER_PATTERNS = { member: NODE_ID, incarnation: PLAIN_NAME } as const;

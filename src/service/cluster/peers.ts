@@ -1,5 +1,5 @@
 /** In-memory state about the other nodes: their addresses, and the time of their last request. */
-import { isPeerUrl } from "../../lib/node-url.ts";
+import { isPeerUrl } from "../../lib/url.nodejs.ts";
 import type { Configuration, NodeId } from "../../core/raft/types.ts";
 import type { Sender } from "../../net/peer/identity.ts";
 

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { beforeEach, expect, test } from "vitest";
 import type { Millis } from "../../../src/lib/clock.ts";
-import { nodeClock } from "../../../src/lib/node-clock.ts";
+import { nodeClock } from "../../../src/lib/clock.nodejs.ts";
 import { SuspendDetector } from "../../../src/core/driver/suspend-detector.ts";
 
 const LEASE_MS = 500;

@@ -1,5 +1,5 @@
 /** Users, roles and permissions in the replicated state, and the authorization of commands. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import type { AuthChange } from "../../../src/core/kv/auth/change.ts";
 import { KeyRanges, spansOf } from "../../../src/core/kv/auth/key-ranges.ts";

@@ -1,5 +1,5 @@
 /** fast-check generators for transactions, lease commands and their wrappers. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { byteStringToBytes } from "../../../src/lib/bytes.ts";
 import type { Command, PlainCommand } from "../../../src/core/kv/commands/command.ts";
 import { TTL_LEASE_ID_MIN } from "../../../src/core/kv/leases.ts";

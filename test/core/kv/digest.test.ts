@@ -1,5 +1,5 @@
 /** The running hash over commands, and the digests of key pages. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ByteReader, ByteWriter, byteStringToBytes } from "../../../src/lib/bytes.ts";
 import {

@@ -2,7 +2,7 @@
  * Compares transactions, leases and idempotency keys with a naive model. A second store is restored
  * from its own snapshot at random times, and must give the same results.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { byteString } from "../../../src/lib/bytes.ts";
 import {

@@ -1,6 +1,6 @@
 /** Compares the store with a naive model on random commands, at every readable revision. */
 import { ABSENT, EXISTS } from "../../../src/core/kv/commands/compare.ts";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { byteStringToBytes } from "../../../src/lib/bytes.ts";
 import { Prng } from "../../support/prng.ts";

@@ -1,5 +1,5 @@
 /** Compares usage and the decisions of prefix quotas with a naive model. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { validateCommand } from "../../../src/core/kv/commands/validate.ts";
 import { KvStore } from "../../../src/core/kv/store.ts";

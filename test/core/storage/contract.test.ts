@@ -16,7 +16,7 @@ import { Raft } from "../../../src/core/raft/raft.ts";
 import type { Millis } from "../../../src/lib/clock.ts";
 import type { Configuration, Index, NodeId, SnapshotMeta } from "../../../src/core/raft/types.ts";
 import type { Disk } from "../../../src/core/storage/disk.ts";
-import { type NodeDisk, openNodeDisk } from "../../../src/core/storage/node-disk.ts";
+import { type NodeDisk, openNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
 import { type OpenStorage, openStorage } from "../../../src/core/storage/open.ts";
 import { readSnapshotChunks, snapshotName } from "../../../src/core/storage/snapshot-files.ts";
 import { SimDisk } from "../../verify/sim/disk.ts";

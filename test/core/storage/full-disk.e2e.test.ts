@@ -3,7 +3,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { type OnDurable, RESERVE_FILE } from "../../../src/core/storage/disk.ts";
-import { type NodeDisk, openNodeDisk } from "../../../src/core/storage/node-disk.ts";
+import { type NodeDisk, openNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
 import { eventually } from "../../support/until.ts";
 import { temporaryDirectory } from "../../support/cluster.ts";
 import { canMount, SmallDisk } from "../../support/small-disk.ts";

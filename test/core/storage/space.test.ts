@@ -2,7 +2,7 @@
 import fs, { type StatsFs } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { diskSpaceOf } from "../../../src/core/storage/node-files.ts";
+import { diskSpaceOf } from "../../../src/core/storage/files.nodejs.ts";
 
 test.for([
   ["fragment size, as virtiofs requires", { bsize: 1_048_576, frsize: 4_096 }],

@@ -1,6 +1,6 @@
 /** The duration of a sync includes waiting for the disk, but not a stall of the process. */
 import { expect, onTestFinished, test, vi } from "vitest";
-import { SyncTimer } from "../../../src/core/storage/node-sync-timer.ts";
+import { SyncTimer } from "../../../src/core/storage/sync-timer.nodejs.ts";
 
 function setUp() {
   vi.useFakeTimers();

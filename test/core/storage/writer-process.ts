@@ -4,7 +4,7 @@
  */
 import { writeSync } from "node:fs";
 import { asTerm, type NodeId } from "../../../src/core/raft/types.ts";
-import { openNodeDisk } from "../../../src/core/storage/node-disk.ts";
+import { openNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
 import { openStorage } from "../../../src/core/storage/open.ts";
 import { entry, meta, text, write } from "./fixtures.ts";
 

@@ -1,5 +1,5 @@
 /** The interval tree finds the same ranges as a linear scan, with less work. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { RangeIndex } from "../../../src/core/watch/range-index.ts";
 import { key } from "../kv/fixtures.ts";

@@ -1,6 +1,6 @@
 /** Compares the encoders of large responses with the protobuf library. */
 import { create, fromBinary, toBinary, toJson } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { encodeIds } from "../../../src/etcd/api/encoding.ts";
 import { JsonEncoder } from "../../../src/etcd/api/json-encoder.ts";

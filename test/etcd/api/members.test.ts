@@ -6,7 +6,7 @@ import {
   clusterIdFromEtcdId,
   etcdClusterId,
   memberIdOf,
-} from "../../../src/service/cluster/node-member-ids.ts";
+} from "../../../src/service/cluster/member-ids.nodejs.ts";
 import { Backend } from "../../../src/etcd/api/backend.ts";
 import { clusterHandlers } from "../../../src/etcd/api/cluster.ts";
 import { maintenanceHandlers } from "../../../src/etcd/api/maintenance.ts";

@@ -1,9 +1,9 @@
 /** The probes, the version and the health service of `quorate etcd`. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { idsOfSingleMemberCluster } from "../../../src/service/cluster/node-member-ids.ts";
+import { idsOfSingleMemberCluster } from "../../../src/service/cluster/member-ids.nodejs.ts";
 import { Auth } from "../../../src/etcd/proto/etcd_pb.ts";
 import { Health } from "../../../src/etcd/proto/health_pb.ts";
-import { bcrypt } from "../../../src/service/auth/node-bcrypt.ts";
+import { bcrypt } from "../../../src/service/auth/bcrypt.nodejs.ts";
 import { within } from "../../service/lab.ts";
 import { type EtcdSite, startEtcdSite } from "./etcd-site.ts";
 import { RpcClient } from "./rpc-client.ts";

@@ -14,7 +14,7 @@ import { KvStore } from "../../../src/core/kv/store.ts";
 import { byteStringToBytes } from "../../../src/lib/bytes.ts";
 import { readBackup } from "../../../src/backup/read-backup.ts";
 import { restore } from "../../../src/server/offline/restore.ts";
-import { verifyPassword } from "../../../src/service/auth/node-secrets.ts";
+import { verifyPassword } from "../../../src/service/auth/secrets.nodejs.ts";
 import { apply, compact, del, put } from "../../core/kv/fixtures.ts";
 import { contentsOf, temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
 import {

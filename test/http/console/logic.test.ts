@@ -1,5 +1,5 @@
 /** The console's logic that needs no browser: URLs, bytes, drafts, decoding and transactions. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { JSON_BODY_BYTES_MAX } from "../../../src/http/limits.ts";
 import { keyFromPath } from "../../../src/http/request.ts";

@@ -1,6 +1,6 @@
 /** gRPC on the HTTP/2 state machine, with a method that records what it gets. */
 import type { Socket } from "node:net";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import type { RpcCaller, RpcTransport } from "../../../src/net/grpc/rpc.ts";
 import { GrpcServer } from "../../../src/net/grpc/server.ts";

@@ -1,5 +1,5 @@
 /** Header compression, with the examples of its RFC and with invalid blocks. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { encodeFields, HpackDecoder } from "../../../src/net/http2/hpack.ts";
 import { ErrorCode } from "../../../src/net/http2/protocol.ts";

@@ -7,12 +7,12 @@ import { connect as connectTls } from "node:tls";
 import Fastify from "fastify";
 import { afterEach, expect, test } from "vitest";
 import { FrameType } from "../../../src/net/http2/protocol.ts";
-import { nodeClock } from "../../../src/lib/node-clock.ts";
-import { tlsConnectionOf } from "../../../src/lib/node-tls.ts";
+import { nodeClock } from "../../../src/lib/clock.nodejs.ts";
+import { tlsConnectionOf } from "../../../src/lib/tls.nodejs.ts";
 import { Scheduler } from "../../../src/lib/scheduler.ts";
 import { clientLimit } from "../../../src/net/listener/connection-limits.ts";
 import { Listener } from "../../../src/net/listener/listener.ts";
-import { nextResponseOf, stopParser } from "../../../src/net/listener/node-internals.ts";
+import { nextResponseOf, stopParser } from "../../../src/net/listener/nodejs-internals.ts";
 import { eventually } from "../../support/until.ts";
 import { selfSignedTls } from "./tls-options.ts";
 

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test, vi } from "vitest";
-import { nodeClock } from "../../../src/lib/node-clock.ts";
+import { nodeClock } from "../../../src/lib/clock.nodejs.ts";
 import { Scheduler } from "../../../src/lib/scheduler.ts";
 import { socketForStream } from "../../../src/net/listener/stream-socket.ts";
 import { eventually } from "../../support/until.ts";

@@ -1,5 +1,5 @@
 /** Generators for every Raft message type on the wire, including boundary values. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { crc32c } from "../../../src/lib/crc32c.ts";
 import { type Entry, makeEntry } from "../../../src/core/raft/entry.ts";
 import type { Message } from "../../../src/core/raft/message.ts";

@@ -1,5 +1,5 @@
 /** Raft messages round-trip exactly, and malformed bodies are rejected. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../../src/lib/assert.ts";
 import { MalformedError } from "../../../src/lib/bytes.ts";

@@ -1,6 +1,6 @@
 /** Frames are reassembled correctly, however the byte stream is split. */
 import { PassThrough } from "node:stream";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { MalformedError } from "../../../src/lib/bytes.ts";
 import { type Frame, FrameReader, nextFrameId, writeFrame } from "../../../src/net/peer/frames.ts";

@@ -1,6 +1,6 @@
 /** Every message that lists the members can be decoded for the largest allowed cluster. */
 import { expect, test } from "vitest";
-import { PEER_URL_CHARS_MAX } from "../../../src/lib/node-url.ts";
+import { PEER_URL_CHARS_MAX } from "../../../src/lib/url.nodejs.ts";
 import { initialConfiguration, MEMBERS_MAX } from "../../../src/core/raft/membership.ts";
 import { truncatedProfile } from "../../../src/core/raft/profile.ts";
 import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../../src/core/raft/types.ts";

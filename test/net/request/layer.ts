@@ -1,5 +1,5 @@
 /** A request layer for tests, and requests without a protocol. */
-import { nodeClock } from "../../../src/lib/node-clock.ts";
+import { nodeClock } from "../../../src/lib/clock.nodejs.ts";
 import { Scheduler } from "../../../src/lib/scheduler.ts";
 import { RequestLayer, runRequest } from "../../../src/net/request/scope.ts";
 

@@ -1,5 +1,5 @@
 /** The memory budget: queue order, deadlines, eviction, and stream accounting. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { Guard } from "../../../src/lib/guard.ts";
 import { Scheduler } from "../../../src/lib/scheduler.ts";

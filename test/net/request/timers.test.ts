@@ -3,7 +3,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { readIndexCalls } from "../../../src/service/cluster/leader-calls.ts";
 import { LeaderWatch } from "../../../src/service/cluster/leader-watch.ts";
 import { Guard } from "../../../src/lib/guard.ts";
-import { nodeClock } from "../../../src/lib/node-clock.ts";
+import { nodeClock } from "../../../src/lib/clock.nodejs.ts";
 import { Scheduler } from "../../../src/lib/scheduler.ts";
 import { eventually } from "../../support/until.ts";
 import { Lab, linearizable, putOf, within } from "../../service/lab.ts";

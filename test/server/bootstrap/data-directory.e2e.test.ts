@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { retireEtcdData } from "../../../src/server/bootstrap/directory/member-directory.ts";
 import { readIdentity } from "../../../src/core/driver/identity.ts";
-import { ReadOnlyNodeDisk } from "../../../src/core/storage/node-disk.ts";
+import { ReadOnlyNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
 import { temporaryFolder } from "./data-dirs.ts";
 import {
   NODE_FILES,

@@ -6,7 +6,7 @@ import { onTestFinished } from "vitest";
 import { must } from "../../../src/lib/assert.ts";
 import { readIdentity } from "../../../src/core/driver/identity.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
-import { openNodeDisk } from "../../../src/core/storage/node-disk.ts";
+import { openNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
 import { openStorage } from "../../../src/core/storage/open.ts";
 import { collectBackup } from "../../service/backup-helpers.ts";
 import { Lab, linearizable, putOf, within } from "../../service/lab.ts";

@@ -5,7 +5,7 @@ import { closeSync, existsSync, globSync, openSync, readFileSync, writeFileSync 
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { hasFlock } from "../../support/platform.ts";
-import { etcdClusterId, memberIdOf } from "../../../src/service/cluster/node-member-ids.ts";
+import { etcdClusterId, memberIdOf } from "../../../src/service/cluster/member-ids.nodejs.ts";
 import { UNGUARDED } from "../../../src/lib/guard.ts";
 import { readIdentity } from "../../../src/core/driver/identity.ts";
 import { prepareDataDirectory } from "../../../src/server/bootstrap/directory/data-directory.ts";
@@ -14,7 +14,7 @@ import { SWAP_ADVICE } from "../../../src/server/bootstrap/swap/advice.ts";
 import { readNewestState } from "../../../src/server/offline/stopped-members.ts";
 import { readBackup } from "../../../src/backup/read-backup.ts";
 import { readStatus } from "../../../src/server/bootstrap/swap/status.ts";
-import { ReadOnlyNodeDisk } from "../../../src/core/storage/node-disk.ts";
+import { ReadOnlyNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
 import { fixtureOf, historyIn, storeFrom, VERSIONS } from "../../etcd/files/fixtures.ts";
 import { temporaryFolder } from "./data-dirs.ts";
 

@@ -12,7 +12,7 @@ import { clusterIdOf } from "../../../src/server/bootstrap/cluster-ids.ts";
 import { readIdentity } from "../../../src/core/driver/identity.ts";
 import type { Log } from "../../../src/server/process/log.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
-import { type NodeDisk, openNodeDisk } from "../../../src/core/storage/node-disk.ts";
+import { type NodeDisk, openNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
 import { configWith } from "../config/configuration.ts";
 
 const URLS = { n1: "http://127.0.0.1:5001", n2: "http://127.0.0.1:5002", n3: "http://h:5003" };

@@ -3,7 +3,7 @@ import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:f
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { crc32c } from "../../../src/lib/crc32c.ts";
-import { openNodeDisk } from "../../../src/core/storage/node-disk.ts";
+import { openNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
 import { parseJsonLines, quorate } from "../../cli/run.ts";
 import { filesIn, temporaryFolder } from "./data-dirs.ts";
 

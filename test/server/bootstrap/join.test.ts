@@ -7,7 +7,7 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { joinCluster } from "../../../src/server/bootstrap/join.ts";
 import { OperatorError } from "../../../src/lib/operator-error.ts";
 import type { Log } from "../../../src/server/process/log.ts";
-import { type NodeDisk, openNodeDisk } from "../../../src/core/storage/node-disk.ts";
+import { type NodeDisk, openNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
 import { Site } from "../../http/site.ts";
 import { configWith } from "../config/configuration.ts";
 

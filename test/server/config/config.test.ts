@@ -1,7 +1,7 @@
 /** The precedence and validation of settings. */
 import { mkdirSync } from "node:fs";
 import { expect, test } from "vitest";
-import { InputError } from "../../../src/lib/node-text.ts";
+import { InputError } from "../../../src/lib/input-error.ts";
 import { NATIVE_BEHAVIOR } from "../../../src/server/config/compatibility.ts";
 import { formatAsFlags } from "../../../src/server/config/config.ts";
 import { settingsByFlag, variableOf } from "../../../src/server/config/settings.ts";

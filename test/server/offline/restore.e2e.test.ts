@@ -11,7 +11,7 @@ import { clusterIdOf } from "../../../src/server/bootstrap/cluster-ids.ts";
 import { revisionBumpEntry, restore } from "../../../src/server/offline/restore.ts";
 import { decodeCommand } from "../../../src/core/kv/commands/command.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
-import { openNodeDisk } from "../../../src/core/storage/node-disk.ts";
+import { openNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
 import { StorageError } from "../../../src/core/storage/storage-error.ts";
 import { chunksOf, sums } from "../../core/kv/fixtures.ts";
 import { canMount, SmallDisk } from "../../support/small-disk.ts";

@@ -1,7 +1,7 @@
 /** Detecting the tasks that block the event loop, based on this process's CPU time. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { must } from "../../../src/lib/assert.ts";
-import { WorkProfiler } from "../../../src/lib/work-profiler.ts";
+import { WorkProfiler } from "../../../src/server/process/work-profiler.ts";
 import { EventLoopMonitor, cpuTimeMs } from "../../../src/server/process/event-loop-monitor.ts";
 import { eventually } from "../../support/until.ts";
 import { collect } from "../../support/memory-in-use.ts";

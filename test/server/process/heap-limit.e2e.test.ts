@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { machineMemoryBytes } from "../../../src/server/process/heap-limit.ts";
-import { diskSpaceOf } from "../../../src/core/storage/node-files.ts";
+import { diskSpaceOf } from "../../../src/core/storage/files.nodejs.ts";
 import { cleanEnv, PROGRAM } from "../../support/node-process.ts";
 import { freePorts } from "../../support/ports.ts";
 import { until } from "../../support/until.ts";

@@ -8,7 +8,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { type ConnectionOptions, connect } from "node:tls";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { commonNameOf, isValidForAnyHost, tlsConnectionOf } from "../../../src/lib/node-tls.ts";
+import { commonNameOf, isValidForAnyHost, tlsConnectionOf } from "../../../src/lib/tls.nodejs.ts";
 import { createTlsAcceptor, type TlsOptions } from "../../../src/net/listener/tls.ts";
 import { pemBlock } from "../../../src/server/tls/trust.ts";
 import { openSecurity } from "../../../src/server/tls/security.ts";

@@ -11,7 +11,7 @@ import {
   type StoredValue,
   type Version,
 } from "../../../src/core/kv/mvcc/version.ts";
-import { openNodeDisk } from "../../../src/core/storage/node-disk.ts";
+import { openNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
 import { openStorage } from "../../../src/core/storage/open.ts";
 import { readSnapshotChunks } from "../../../src/core/storage/snapshot-files.ts";
 import type { Operation } from "../checker/history.ts";

@@ -1,9 +1,9 @@
 /**
  * Fuzzes flags, variables and files. A configuration is accepted or rejected with a clear error.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { InputError } from "../../../src/lib/node-text.ts";
+import { InputError } from "../../../src/lib/input-error.ts";
 import { settingsByFlag, variableOf } from "../../../src/server/config/settings.ts";
 import { configWith } from "../../server/config/configuration.ts";
 import { sized } from "../../support/sized.ts";

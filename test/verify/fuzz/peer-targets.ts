@@ -1,5 +1,5 @@
 /** Fuzz targets for the peer protocol: messages, calls, entries and configurations. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Packr } from "msgpackr";
 import { assert } from "../../../src/lib/assert.ts";
 import { crc32c } from "../../../src/lib/crc32c.ts";

@@ -58,8 +58,7 @@ export interface TransferRequest {
 
 /** An absolute time, or a delay after the election of the Nth leader. */
 export type FaultTrigger =
-  | { readonly at: number }
-  | { readonly leader: number; readonly afterMs: number };
+  { readonly at: number } | { readonly leader: number; readonly afterMs: number };
 
 /** A fault that targets the leader instead of a fixed node. */
 export type LeaderFault =

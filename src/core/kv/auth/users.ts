@@ -66,11 +66,7 @@ interface KeyRequirement extends KeyRange {
 
 /** The access that a request requires. `"user"` means any user, and `{ user }` a specific one. */
 export type AccessRequirement =
-  | "user"
-  | "operator"
-  | "root"
-  | { readonly user: string }
-  | KeyRequirement;
+  "user" | "operator" | "root" | { readonly user: string } | KeyRequirement;
 
 /** AUTH_OUTDATED: the user was recreated, the password changed, or the token was revoked. */
 export type AccessRefusal = "AUTH_REQUIRED" | "AUTH_OUTDATED" | "PERMISSION_DENIED";

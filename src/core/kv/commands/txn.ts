@@ -20,11 +20,7 @@ import { keyValueOf, metadataOf, valueOf } from "../mvcc/version.ts";
 
 /** The errors with which a well-formed transaction can fail. It then changes nothing. */
 export type TxnProblem =
-  | "TXN_TOO_LARGE"
-  | "KEY_NOT_FOUND"
-  | "LEASE_NOT_FOUND"
-  | "NOT_A_NUMBER"
-  | RevisionProblem;
+  "TXN_TOO_LARGE" | "KEY_NOT_FOUND" | "LEASE_NOT_FOUND" | "NOT_A_NUMBER" | RevisionProblem;
 
 /** The operations to run, after the compares have selected the branches. */
 interface Plan {

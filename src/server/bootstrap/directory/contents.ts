@@ -4,7 +4,7 @@ import { z } from "zod";
 import { BoltReader } from "../../../etcd/files/bolt-reader.ts";
 import { openFile } from "../../../etcd/files/files.ts";
 import { MalformedError } from "../../../lib/bytes.ts";
-import { ReadOnlyNodeDisk } from "../../../core/storage/node-disk.ts";
+import { ReadOnlyNodeDisk } from "../../../core/storage/disk.nodejs.ts";
 import { StorageError } from "../../../core/storage/storage-error.ts";
 import { findForeignData } from "./foreign-data.ts";
 import {

@@ -4,7 +4,7 @@ import { join, resolve } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { IDENTITY_FILE } from "../../../core/driver/identity.ts";
 import type { Log } from "../../process/log.ts";
-import { makePrivate, describeFsError } from "../../../core/storage/node-files.ts";
+import { makePrivate, describeFsError } from "../../../core/storage/files.nodejs.ts";
 import { DamageError, StorageError } from "../../../core/storage/storage-error.ts";
 import { describeDirectory, readLayoutVersion } from "./contents.ts";
 import { type DurableFiles, durableFiles } from "./durable-files.ts";

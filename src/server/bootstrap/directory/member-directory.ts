@@ -18,9 +18,9 @@ import {
   statSync,
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { readSystemFile } from "../../../lib/node-system.ts";
+import { readSystemFile } from "../../../lib/system.nodejs.ts";
 import { type EtcdPaths, etcdPathsOf } from "../../../etcd/files/data-dir.ts";
-import { flock } from "../../../core/storage/node-lock.ts";
+import { flock } from "../../../core/storage/lock.nodejs.ts";
 import { StorageError } from "../../../core/storage/storage-error.ts";
 import { type DurableFiles, durableFiles, replaceAtomically, unusedPath } from "./durable-files.ts";
 import { LAYOUT_VERSION } from "./startup-decision.ts";

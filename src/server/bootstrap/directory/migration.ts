@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { byteStringToBytes } from "../../../lib/bytes.ts";
 import { crc32c } from "../../../lib/crc32c.ts";
 import { IDENTITY_FILE } from "../../../core/driver/identity.ts";
-import { ReadOnlyNodeDisk } from "../../../core/storage/node-disk.ts";
+import { ReadOnlyNodeDisk } from "../../../core/storage/disk.nodejs.ts";
 import { type DurableFiles, replaceAtomically } from "./durable-files.ts";
 import { hasEtcdGuardFile, type MemberPaths, retireEtcdData } from "./member-directory.ts";
 import { isNodeFile } from "./file-names.ts";

@@ -4,10 +4,10 @@ import {
   nodeIdFromPeerUrl,
   nodeIdFromName,
 } from "../../../service/cluster/member-names.ts";
-import { hexId } from "../../../service/cluster/node-member-ids.ts";
+import { hexId } from "../../../service/cluster/member-ids.nodejs.ts";
 import type { EtcdCluster } from "../../../etcd/files/data-dir.ts";
 import type { EtcdMember } from "../../../etcd/files/member-records.ts";
-import { normalizeOrigin } from "../../../lib/node-url.ts";
+import { normalizeOrigin } from "../../../lib/url.nodejs.ts";
 import { printable } from "../../../lib/text.ts";
 import type { NodeIdentity } from "../../../core/driver/identity.ts";
 import { configurationOf, MEMBERS_MAX, sortedById } from "../../../core/raft/membership.ts";

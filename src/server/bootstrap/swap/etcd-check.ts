@@ -9,7 +9,7 @@ import { inSlices, openFile, readSnapshot } from "../../../etcd/files/files.ts";
 import type { Steps } from "../../../etcd/files/key-scan.ts";
 import { UnsupportedError } from "../../../etcd/files/limit-violations.ts";
 import { MalformedError, NewerFormatError } from "../../../lib/bytes.ts";
-import { describeFsError } from "../../../core/storage/node-files.ts";
+import { describeFsError } from "../../../core/storage/files.nodejs.ts";
 import { StorageError } from "../../../core/storage/storage-error.ts";
 
 export interface EtcdSnapshotReport {

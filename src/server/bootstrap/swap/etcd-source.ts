@@ -1,5 +1,5 @@
 /** Opens the files of a stopped etcd member read-only, as the input of the swap. */
-import { hexId } from "../../../service/cluster/node-member-ids.ts";
+import { hexId } from "../../../service/cluster/member-ids.nodejs.ts";
 import {
   type EtcdCluster,
   type EtcdPaths,
@@ -12,7 +12,7 @@ import type { Steps } from "../../../etcd/files/key-scan.ts";
 import { UnsupportedError } from "../../../etcd/files/limit-violations.ts";
 import { MalformedError } from "../../../lib/bytes.ts";
 import type { Log } from "../../process/log.ts";
-import { describeFsError } from "../../../core/storage/node-files.ts";
+import { describeFsError } from "../../../core/storage/files.nodejs.ts";
 import { StorageError } from "../../../core/storage/storage-error.ts";
 import { checkMemory } from "./etcd-check.ts";
 import { configurationFromEtcd } from "./converted-membership.ts";

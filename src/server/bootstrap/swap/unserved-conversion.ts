@@ -4,10 +4,10 @@
  * the cluster from that conversion.
  */
 import { join } from "node:path";
-import { clusterIdFromEtcdId } from "../../../service/cluster/node-member-ids.ts";
+import { clusterIdFromEtcdId } from "../../../service/cluster/member-ids.nodejs.ts";
 import { inSlices } from "../../../etcd/files/files.ts";
 import { IDENTITY_FILE, type NodeIdentity, readIdentity } from "../../../core/driver/identity.ts";
-import { ReadOnlyNodeDisk } from "../../../core/storage/node-disk.ts";
+import { ReadOnlyNodeDisk } from "../../../core/storage/disk.nodejs.ts";
 import { durableFiles } from "../directory/durable-files.ts";
 import type { EtcdSource } from "./etcd-source.ts";
 import { isDirectory, type MemberPaths } from "../directory/member-directory.ts";

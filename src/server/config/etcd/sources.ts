@@ -1,5 +1,5 @@
 /** Reads etcd's flags and variables, in Go's syntax and with etcd's precedence. */
-import { trimEnvValue } from "../../../lib/node-text.ts";
+import { trimEnvValue } from "../../../lib/text.nodejs.ts";
 import { nearestName, parseBoolean, parseDuration } from "../../../lib/parse.ts";
 import { ConfigError, type RawSetting, invalidValue } from "../config.ts";
 import { etcdFlags, etcdVariableOf, type FlagType, isObsolete } from "./flags.ts";

@@ -4,7 +4,7 @@ import { join, resolve } from "node:path";
 import { nodeIdFromName } from "../../../service/cluster/member-names.ts";
 import { VALUE_BYTES_MAX } from "../../../core/kv/mvcc/key.ts";
 import { LONG_TXN_LENGTH_MAX } from "../../../core/kv/commands/operation.ts";
-import { readTextFile, trimEnvValue } from "../../../lib/node-text.ts";
+import { readTextFile, trimEnvValue } from "../../../lib/text.nodejs.ts";
 import { UNIT_MS } from "../../../lib/parse.ts";
 import { ETCD_BEHAVIOR } from "../compatibility.ts";
 import { type Config, ConfigError, configFrom, type RawSetting, invalidValue } from "../config.ts";

@@ -2,8 +2,9 @@
 import { X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type PemKind, readPemFile } from "../../../lib/node-pem.ts";
-import { parseJson, readTextFile } from "../../../lib/node-text.ts";
+import { type PemKind, readPemFile } from "../../../lib/pem.nodejs.ts";
+import { parseJson } from "../../../lib/json.nodejs.ts";
+import { readTextFile } from "../../../lib/text.nodejs.ts";
 import {
   type CertificateAndKey,
   issueCertificate,

@@ -1,5 +1,5 @@
 /** Encoding, decoding and validation of commands. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../../../src/lib/assert.ts";
 import { MalformedError } from "../../../../src/lib/bytes.ts";

@@ -1,5 +1,5 @@
 /** The import command, which replays changes from another cluster. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import {
   validateForwardedCommand,

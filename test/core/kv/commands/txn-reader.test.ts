@@ -1,5 +1,5 @@
 /** Read-only transactions run in slices, with the same results as through the log. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { Operation, Txn } from "../../../../src/core/kv/commands/operation.ts";
 import { KvStore } from "../../../../src/core/kv/store.ts";

@@ -1,5 +1,5 @@
 /** Keys may contain any bytes, and sort in bytewise order on every machine. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { byteStringToBytes } from "../../../../src/lib/bytes.ts";
 import {

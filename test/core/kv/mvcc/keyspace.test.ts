@@ -1,5 +1,5 @@
 /** Transactions: several changes at one revision, each of which sees the ones before it. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError, must } from "../../../../src/lib/assert.ts";
 import { byteString } from "../../../../src/lib/bytes.ts";

@@ -1,5 +1,5 @@
 /** Compares paged range reads at any revision with a sorted array. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../../../src/lib/assert.ts";
 import { byteString } from "../../../../src/lib/bytes.ts";

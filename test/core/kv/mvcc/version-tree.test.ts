@@ -1,5 +1,5 @@
 /** Compares VersionTree with a plain map that is sorted and summed on every check. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { must } from "../../../../src/lib/assert.ts";
 import { Prng } from "../../../support/prng.ts";

@@ -1,5 +1,5 @@
 /** Snapshots are deterministic, and invalid chunks are rejected. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { byteString } from "../../../../src/lib/bytes.ts";
 import { Prng } from "../../../support/prng.ts";

@@ -1,10 +1,10 @@
 /** etcd's flags, variables and YAML file, as the configuration of a node. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { InputError } from "../../../../src/lib/node-text.ts";
-import { etcdArguments } from "../../../../src/cli/etcd-command.ts";
+import { InputError } from "../../../../src/lib/input-error.ts";
+import { etcdArguments } from "../../../../src/cli/commands/etcd.ts";
 import { etcdFlags } from "../../../../src/server/config/etcd/flags.ts";
 import {
   ignoredVariableWarnings,

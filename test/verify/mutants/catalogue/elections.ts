@@ -7,7 +7,7 @@ const follower = "src/core/raft/follower.ts";
 const leader = "src/core/raft/leader.ts";
 const raft = "src/core/raft/raft.ts";
 const identity = "src/net/peer/identity.ts";
-const runtime = "src/lib/node-clock.ts";
+const runtime = "src/lib/clock.nodejs.ts";
 
 export const elections: readonly Mutation[] = [
   {

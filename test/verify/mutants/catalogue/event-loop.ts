@@ -36,7 +36,7 @@ export const eventLoop: readonly Mutation[] = [
     breaks: "A pause of the whole machine is reported as a blocked event loop.",
     edits: [
       {
-        file: "src/lib/work-profiler.ts",
+        file: "src/server/process/work-profiler.ts",
         from: "Math.min(now - this.#measuredAt, cpuTime - this.#cpuMs)",
         to: "Math.max(now - this.#measuredAt, cpuTime - this.#cpuMs)",
       },
@@ -47,7 +47,11 @@ export const eventLoop: readonly Mutation[] = [
     id: "T2-last-is-blamed",
     breaks: "The last task of a long turn is reported instead of the longest.",
     edits: [
-      { file: "src/lib/work-profiler.ts", from: "if (ms > this.#longest.ms)", to: "if (ms > 0)" },
+      {
+        file: "src/server/process/work-profiler.ts",
+        from: "if (ms > this.#longest.ms)",
+        to: "if (ms > 0)",
+      },
     ],
     tests,
   },
@@ -90,7 +94,7 @@ export const eventLoop: readonly Mutation[] = [
   {
     id: "T2-busy-is-held",
     breaks: "A busy node reports a blocked event loop, although its timers ran on time.",
-    edits: [{ file: "src/lib/work-profiler.ts", from: "this.#ms = 0;", to: "" }],
+    edits: [{ file: "src/server/process/work-profiler.ts", from: "this.#ms = 0;", to: "" }],
     tests: ["test/server/process/event-loop-monitor.test.ts"],
   },
   {

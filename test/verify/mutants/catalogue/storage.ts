@@ -3,9 +3,9 @@ import type { Mutation } from "../mutation.ts";
 
 const batch = "src/core/storage/batch.ts";
 const headroom = "src/core/storage/headroom.ts";
-const nodeDisk = "src/core/storage/node-disk.ts";
-const nodeLock = "src/core/storage/node-lock.ts";
-const openFiles = "src/core/storage/node-open-files.ts";
+const nodeDisk = "src/core/storage/disk.nodejs.ts";
+const nodeLock = "src/core/storage/lock.nodejs.ts";
+const openFiles = "src/core/storage/open-files.nodejs.ts";
 const open = "src/core/storage/open.ts";
 const recovery = "src/core/storage/recovery.ts";
 const wal = "src/core/storage/wal.ts";
@@ -451,7 +451,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
         to: "return finish(false);",
       },
     ],
-    tests: ["test/core/storage/node-disk.test.ts"],
+    tests: ["test/core/storage/disk.nodejs.test.ts"],
   },
   {
     id: "W4-quota-ignores-the-disk",

@@ -1,0 +1,81 @@
+/** `quorate du`: shows which prefixes use the space, in a cluster or in a file. */
+import { type Command, Option } from "commander";
+import type { NamedPrefix, Usage } from "../../client/index.ts";
+import { integerParser } from "../argument-parsers.ts";
+import { identityOption } from "../global-options.ts";
+import { checkArguments } from "../input.ts";
+import { runOffline } from "../offline-command.ts";
+import { displayValue, type Output } from "../output.ts";
+import { type CommonOptions, warn, warnIfEmpty, withExamples, withSession } from "../session.ts";
+import { pluralize, formatSize } from "../units.ts";
+
+const DEPTH_MAX = 16;
+const CHILDREN_MAX = 1_000;
+
+interface Flags extends CommonOptions {
+  readonly depth: number;
+  readonly file?: string;
+  readonly identity?: string;
+}
+
+export function addDuCommand(program: Command): void {
+  const command = program
+    .command("du")
+    .description("Show the keys, bytes and history of each child of a prefix, largest first.")
+    .argument("[prefix]", "the prefix, whose children end at the next slash (default: all keys)")
+    .addOption(
+      new Option("--depth <n>", "how many levels below the prefix the children are")
+        .default(1)
+        .argParser(integerParser(1, DEPTH_MAX)),
+    )
+    .option("--file <path>", "load a backup or an etcd snapshot into memory, without a server")
+    .addOption(identityOption());
+  withExamples(
+    command,
+    "quorate du /registry/",
+    "quorate du /registry/ --depth 2 --file etcd-snapshot.db",
+  ).action((given: string | undefined, { depth, file, identity, ...flags }: Flags) => {
+    const query = { prefix: given ?? "", depth, limit: CHILDREN_MAX };
+    if (file === undefined) {
+      return withSession(flags, "read", async ({ client, output }) => {
+        printUsage(await client.usage(query), output);
+      });
+    }
+    return runOffline(flags, async (output) => {
+      checkArguments();
+      // Imported here, as the other commands start faster without it.
+      const { usageOfFile } = await import("../du-file.ts");
+      printUsage(await usageOfFile(file, identity, query), output);
+    });
+  });
+}
+
+function printUsage({ children, omitted, ...sums }: Usage, output: Output): void {
+  // The other formats have one line for each child, and nothing else.
+  const hasTotal = output.format === "table" && children.length > 1;
+  const total = hasTotal ? [{ ...sums, prefix: "(total)", isKey: false }] : [];
+  output.lines(
+    [...children, ...total].map((child) => {
+      const { keys, bytes, historyBytes, isKey } = child;
+      const prefix = displayPrefix(child);
+      return {
+        row: { prefix, keys, bytes: formatSize(bytes), history: formatSize(historyBytes) },
+        data: { ...prefixToJson(child), keys, bytes, history_bytes: historyBytes, is_key: isKey },
+        raw: [prefix, keys, bytes, historyBytes],
+      };
+    }),
+  );
+  warnIfEmpty(output, "there are no keys");
+  if (omitted > 0)
+    warn(`${pluralize(omitted, "smaller child is", "smaller children are")} omitted`);
+}
+
+/** The text of a prefix, with escapes if it is not UTF-8. */
+export function displayPrefix({ prefix, keyEncoding }: NamedPrefix): string {
+  return keyEncoding === undefined ? prefix : displayValue(Buffer.from(prefix, keyEncoding));
+}
+
+/** A prefix for JSON, in base64 if it is not UTF-8. */
+export function prefixToJson({ prefix, keyEncoding }: NamedPrefix) {
+  return { prefix, ...(keyEncoding !== undefined && { key_encoding: keyEncoding }) };
+}

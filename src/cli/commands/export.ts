@@ -1,0 +1,152 @@
+/** `quorate export`: prints the keys at one revision, in the format of `quorate import json`. */
+import { Buffer } from "node:buffer";
+import type { Command } from "commander";
+import type { QuorateClient } from "../../client/index.ts";
+import type { GatewayKey, KeysPage } from "../etcd-gateway.ts";
+import { CommandError, EXIT_CODES, interruptible } from "../exit.ts";
+import { noLeaderError } from "../no-leader.ts";
+import { outputOption } from "../global-options.ts";
+import { historyAt } from "../history.ts";
+import { truncate, type ListItem, Output, valueToJson } from "../output.ts";
+import { writeStandardOutput } from "../output-file.ts";
+import { Progress } from "../progress.ts";
+import {
+  type CommonOptions,
+  type Session,
+  warnIfEmpty,
+  withCommonOptions,
+  withSession,
+} from "../session.ts";
+import { atOption } from "../at-option.ts";
+import { pluralize } from "../units.ts";
+
+/** The maximum number of keys per request. Pages have fewer keys if the values are large. */
+const PAGE_KEYS = 1_000;
+const PAGE_BYTES = 8 * 1024 * 1024;
+/** The assumed size of an entry, for choosing the size of the first page. */
+const FIRST_KEY_BYTES = 1024 * 1024;
+
+const NOTES = `
+Each line is a JSON object with a key and its value. A key with a TTL or a lease is exported with
+its remaining time, without the lease, and left out if that has ended. To keep versions, leases and
+users, use quorate backup.
+
+Examples:
+  quorate export > keys.jsonl
+  quorate export app/ | quorate import json - -e http://other:4001
+${EXIT_CODES}`;
+
+export function addExportCommand(program: Command): void {
+  const command = program
+    .command("export")
+    .description("Export keys and values as JSON lines, for quorate import.")
+    .argument("[prefix]", "only keys with this prefix", "")
+    .addOption(atOption());
+  withCommonOptions(command, outputOption("json, which quorate import reads"))
+    .addHelpText("after", NOTES)
+    .action((prefix: string, { at, ...flags }: CommonOptions & { readonly at?: Date }) => {
+      return withSession({ output: "json", ...flags }, "copy", (session) => {
+        return interruptible((signal) =>
+          exportKeys(session, { prefix, at }, signal).catch((error: unknown) =>
+            explainFailure(session, error, signal),
+          ),
+        );
+      });
+    });
+}
+
+/** The gateway only times out. If the node has no leader, its own API says why. */
+async function explainFailure(
+  { caller }: Session,
+  error: unknown,
+  signal: AbortSignal,
+): Promise<never> {
+  if (!(error instanceof CommandError)) throw error;
+  throw (await noLeaderError(caller, { signal })) ?? error;
+}
+
+/** Prints the keys with a prefix. Rejects with CommandError or QuorateError. */
+async function exportKeys(
+  { access, caller, client, output }: Session,
+  { prefix, at }: { readonly prefix: string; readonly at: Date | undefined },
+  signal: AbortSignal,
+): Promise<void> {
+  const revision = at === undefined ? 0 : (await historyAt(caller, { at }, "at")).revision;
+  // Uses the etcd gateway, because only its range responses include each key's lease.
+  const pages = pagesOf(access, { prefix, revision }, signal);
+  const progress = new Progress(new Output(process.stderr));
+  let leases: ReadonlyMap<string, number> | null = null;
+  let count = 0;
+  for await (const keys of pages) {
+    if (keys.some(({ lease }) => lease !== undefined)) {
+      leases ??= await remainingLeaseTtls(client, signal);
+    }
+    // Each page is one awaited write, so that a slow reader applies back pressure.
+    let text = "";
+    const page = { isTTY: process.stdout.isTTY, write: (part: unknown) => (text += String(part)) };
+    new Output(page, output.format).lines(keys.flatMap((key) => lineOf(key, leases) ?? []));
+    await writeStandardOutput(text, signal);
+    count += keys.length;
+    // The progress line would garble keys that are printed to the same terminal.
+    if (!process.stdout.isTTY) progress.show(pluralize(count, "key"));
+  }
+  progress.end();
+  if (count === 0) warnIfEmpty(output, "there are no keys to export");
+}
+
+/** Yields all keys with a prefix at one revision, in pages of about `PAGE_BYTES`. 0 means now. */
+async function* pagesOf(
+  access: Session["access"],
+  { prefix, revision: wantedRevision }: { readonly prefix: string; readonly revision: number },
+  signal: AbortSignal,
+): AsyncGenerator<readonly GatewayKey[]> {
+  // Imported here, as the other commands start faster without undici.
+  const { createGatewayClient, gatewayPrefixRange, keyAfter } = await import("../etcd-gateway.ts");
+  const gateway = createGatewayClient(access);
+  const range = gatewayPrefixRange(prefix);
+  let revision = wantedRevision;
+  let count = 1;
+  let bytes = FIRST_KEY_BYTES;
+  for (let { key } = range; ; ) {
+    const limit = Math.ceil(Math.min(PAGE_KEYS, (PAGE_BYTES * count) / bytes));
+    const at = revision === 0 ? {} : { revision };
+    const request = { ...range, key, limit, ...at };
+    const page = await gateway.call<KeysPage>("kv/range", request, { signal });
+    revision ||= Number(page.header.revision);
+    const { kvs = [] } = page;
+    yield kvs;
+    const last = kvs.at(-1);
+    if (page.more !== true || last === undefined) return;
+    count += kvs.length;
+    for (const { key: name, value = "" } of kvs) bytes += name.length + value.length;
+    key = keyAfter(last);
+  }
+}
+
+/** Returns each lease's remaining milliseconds by decimal ID, as large IDs arrive as strings. */
+async function remainingLeaseTtls(
+  client: QuorateClient,
+  signal: AbortSignal,
+): Promise<ReadonlyMap<string, number>> {
+  const left = new Map<string, number>();
+  for await (const { id, leftMs } of client.leases.list({ signal })) left.set(String(id), leftMs);
+  return left;
+}
+
+/** Formats one key. Returns null if its lease has expired since the key was read. */
+function lineOf(
+  { key, value = "", lease }: GatewayKey,
+  leases: ReadonlyMap<string, number> | null,
+): ListItem | null {
+  const name = valueToJson(Buffer.from(key, "base64"));
+  const encoding = name.encoding === undefined ? {} : { key_encoding: name.encoding };
+  const content = valueToJson(Buffer.from(value, "base64"));
+  // Lease IDs are signed in the etcd API, and unsigned in the HTTP API.
+  const ttlMs = lease === undefined ? null : leases?.get(String(BigInt.asUintN(64, BigInt(lease))));
+  if (ttlMs === undefined) return null;
+  return {
+    row: { key: name.value, value: truncate(content.value), ttl_ms: ttlMs },
+    data: { key: name.value, ...encoding, ...content, ...(ttlMs !== null && { ttl_ms: ttlMs }) },
+    raw: [name.value, content.value],
+  };
+}

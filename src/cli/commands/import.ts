@@ -1,0 +1,80 @@
+/** `quorate import`: imports keys from a file or from a running etcd. */
+import type { Command } from "commander";
+import { readConsulExport } from "../dumps/consul.ts";
+import { openValidatedDump } from "../dumps/dump-file.ts";
+import type { DumpReader } from "../dumps/dump-entry.ts";
+import { readJsonLines } from "../dumps/json-lines.ts";
+import { readRedisDump } from "../dumps/redis.ts";
+import { interruptible } from "../exit.ts";
+import { addEtcdImport } from "../import-etcd.ts";
+import { importKeys } from "../import-keys.ts";
+import { isStandardInput } from "../input.ts";
+import { type CommonOptions, withCommonOptions, withSession } from "../session.ts";
+
+interface Format {
+  readonly name: string;
+  readonly description: string;
+  readonly notes: string;
+  readonly read: DumpReader;
+}
+
+const formats: readonly Format[] = [
+  {
+    name: "json",
+    description: "Import the JSON lines that quorate export writes.",
+    notes: `
+Each line is an object with key, value, and optionally ttl_ms or ttl (seconds). For binary data, set
+key_encoding or encoding to base64. Objects may span lines, or be in one JSON array.
+
+Examples:
+  quorate import json keys.jsonl
+  quorate export app/ -e http://old:4001 | quorate import json - -e http://new:4001`,
+    read: readJsonLines,
+  },
+  {
+    name: "consul",
+    description: "Import the output of consul kv export.",
+    notes: `
+Example:
+  consul kv export app/ | quorate import consul -`,
+    read: readConsulExport,
+  },
+  {
+    name: "redis",
+    description: "Import the strings of a Redis or Valkey RDB file, with their remaining TTL.",
+    notes: `
+Hashes, lists and other types are skipped, as are all databases except database 0.
+
+Example:
+  redis-cli --rdb dump.rdb && quorate import redis dump.rdb`,
+    read: readRedisDump,
+  },
+];
+
+const NOTES = `
+The whole file is checked first: if it is damaged, nothing is written. An entry that cannot be
+imported is reported on standard error and skipped. After an interruption, run the command again.
+
+Exit codes: 0 success; 2 usage error; 3 the file cannot be read, or the cluster rejected a write;
+4 as 3, but the last keys may have been written; 6 finished, but some entries were skipped.`;
+
+export function addImportCommand(program: Command): void {
+  const group = program.command("import").description("Import keys from files or from etcd.");
+  for (const { name, description, notes, read } of formats) {
+    const command = group
+      .command(name)
+      .description(description)
+      .argument("<file>", "the input file, plain or gzip; - is standard input");
+    withCommonOptions(command)
+      .addHelpText("after", notes + NOTES)
+      .action((file: string, flags: CommonOptions) => {
+        const hasDataOnStdin = isStandardInput(file);
+        return withSession({ ...flags, hasDataOnStdin }, "write", async (session) => {
+          const found = await openValidatedDump(file, read);
+          const warn = (text: string) => session.warn(hasDataOnStdin ? text : `${file}: ${text}`);
+          return interruptible((signal) => importKeys({ ...session, warn }, found, signal));
+        });
+      });
+  }
+  addEtcdImport(group);
+}

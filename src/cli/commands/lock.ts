@@ -1,0 +1,157 @@
+/** `quorate lock`: runs a program while it holds a lock. */
+import { hostname, userInfo } from "node:os";
+import { Argument, type Command, InvalidArgumentError, Option } from "commander";
+import { QuorateError } from "../../client/error.ts";
+import type { Lock } from "../../client/index.ts";
+import { stripOwnerSuffix } from "../../client/locks.ts";
+import { unlessRefused } from "../../lib/system.nodejs.ts";
+import { UNIT_MS } from "../../lib/parse.ts";
+import { runProgram, splitAtDashes } from "../run-program.ts";
+import { CommandError, EXIT, interruptible } from "../exit.ts";
+import { oneLine } from "../output.ts";
+import { durationParser, readName, readTtl, formatExactDuration } from "../argument-parsers.ts";
+import {
+  type CommonOptions,
+  type Session,
+  warnIfEmpty,
+  withCommonOptions,
+  withSession,
+} from "../session.ts";
+
+interface LockFlags extends CommonOptions {
+  readonly owner?: string;
+  readonly ttl: number;
+  readonly wait: number;
+  readonly grace?: number;
+}
+
+const TTL_DEFAULT_MS = 10_000;
+const WAIT_DEFAULT_MS = 60_000;
+/** The limit of the client library, which appends a unique ID. */
+const OWNER_CHARS_MAX = 200;
+const readDuration = durationParser({ minMs: 0, maxMs: Number.POSITIVE_INFINITY });
+
+const NOTES = `
+The program gets these variables to guard its writes with (quorate txn --help has an example):
+  QUORATE_LOCK_TOKEN  the fencing token, greater than that of any earlier holder
+  QUORATE_LOCK_KEY    the key of the lock; its create_revision is the token
+
+The lock is held until the program exits. After a signal, it is held until the processes that the
+program has started have exited too. If the lock may be lost, they all get SIGTERM, then SIGKILL.
+
+Examples:
+  quorate lock deploy -- ./deploy.sh --now
+  quorate lock nightly --wait 0s --ttl 1m -- ./backup.sh
+  quorate lock scheduler --wait forever -- ./scheduler
+  quorate lock list
+
+Exit codes: that of the program (128 + n if signal n killed it; 126 if it cannot be run; 127 if it
+does not exist); 1 the lock is held; 2 usage error; 3 the cluster cannot grant it; 5 the lock was
+lost while the program ran.`;
+
+export function addLockCommand(program: Command): void {
+  const command = program
+    .command("lock")
+    .description("Run a program while holding a lock.")
+    .usage("[options] <name> -- <program> [args...]")
+    .addArgument(new Argument("<name>", "the lock name").argParser(readName))
+    .argument("[program...]", "the program to run, after --")
+    .option("--owner <text>", "the name in lock list (default: user@host:pid)", readOwner)
+    .addOption(
+      new Option("--ttl <time>", "how long the lock outlives this process if that is killed")
+        .default(TTL_DEFAULT_MS, formatExactDuration(TTL_DEFAULT_MS))
+        .argParser(readTtl),
+    )
+    .addOption(
+      new Option("--wait <time>", "how long to wait for the lock, or forever")
+        .default(WAIT_DEFAULT_MS, formatExactDuration(WAIT_DEFAULT_MS))
+        .argParser(readWait),
+    )
+    .option(
+      "--grace <time>",
+      "how long to wait before SIGKILL (default: 5s after a lost lock, no limit after a signal)",
+      durationParser({ minMs: 0, maxMs: UNIT_MS.d }),
+    );
+  withCommonOptions(command)
+    .addHelpText("after", NOTES)
+    .action((name: string, _words: unknown, flags: LockFlags) => {
+      const { before, after } = splitAtDashes(command.args, process.argv);
+      // `quorate lock list -- program` takes a lock that is named list.
+      if (before.length === 1 && name === "list" && after.length === 0) {
+        return withSession(flags, "read", list);
+      }
+      if (before.length !== 1 || after.length === 0) {
+        const example = `quorate lock ${name} -- make deploy`;
+        throw new CommandError(`specify the program after --, as in: ${example}`, EXIT.usage);
+      }
+      return withSession(flags, "read", (session) => {
+        return lockAndRun(session, { name, words: after }, flags);
+      });
+    });
+}
+
+function readWait(text: string): number {
+  if (text === "forever") return Number.POSITIVE_INFINITY;
+  try {
+    return readDuration(text);
+  } catch {
+    throw new InvalidArgumentError("Use a duration such as 0s, 30s or 5m, or forever.");
+  }
+}
+
+function readOwner(text: string): string {
+  if (readName(text).length <= OWNER_CHARS_MAX) return text;
+  throw new InvalidArgumentError(`Use at most ${OWNER_CHARS_MAX} characters.`);
+}
+
+function defaultOwner(): string {
+  // In a container, the user often has only a number.
+  const user = unlessRefused(() => userInfo())?.username ?? process.getuid?.();
+  return `${user}@${unlessRefused(hostname) ?? "unknown"}:${process.pid}`.slice(-OWNER_CHARS_MAX);
+}
+
+/** Prints the holder of each lock, and how many clients wait for it. */
+async function list({ client, output }: Session): Promise<void> {
+  for await (const { name, holder, waiting } of client.locks()) {
+    const owner = holder === null ? "nobody" : stripOwnerSuffix(holder.owner);
+    const since = holder?.since ?? null;
+    const text = `${name} is held by ${owner}${since ? ` since ${since}` : ""}; ${waiting} waiting`;
+    const data = { name, owner: holder?.owner ?? null, token: holder?.token ?? null, waiting };
+    output.print(oneLine(text), { ...data, since }, Object.values(data));
+  }
+  warnIfEmpty(output, "there are no locks");
+}
+
+/** Takes the lock, runs the program, and releases the lock. Returns the program's exit code. */
+export async function lockAndRun(
+  session: Omit<Session, "passwords">,
+  { name, words }: { readonly name: string; readonly words: readonly string[] },
+  { owner = defaultOwner(), ttl, wait, grace }: Omit<LockFlags, keyof CommonOptions>,
+): Promise<number> {
+  const { client, environment, warn } = session;
+  return interruptible(async (signal) => {
+    const lock = await client.lock(name, { owner, ttlMs: ttl, waitMs: wait, signal });
+    const guard = { QUORATE_LOCK_TOKEN: String(lock.token), QUORATE_LOCK_KEY: lock.guard.key };
+    const env = { ...environment, ...guard };
+    try {
+      signal.throwIfAborted();
+      return await runProgram(words, { env, warn, lock, graceMs: grace });
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      const text = `${error.message}; check whether the program left partial work`;
+      throw new CommandError(text, EXIT.lockLost);
+    } finally {
+      if (!lock.signal.aborted) await release(lock, session);
+    }
+  });
+}
+
+/** Releases the lock. A failure is only a warning, because the lock then expires by its TTL. */
+async function release(lock: Lock, { warn }: Pick<Session, "warn">): Promise<void> {
+  try {
+    await lock.release();
+  } catch (error) {
+    if (!(error instanceof QuorateError)) throw error;
+    warn(`the lock could not be released, and expires after its --ttl: ${error.message}`);
+  }
+}

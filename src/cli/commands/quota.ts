@@ -1,0 +1,111 @@
+/** `quorate quota`: limits the keys and bytes under a prefix. */
+import { type Command, InvalidArgumentError } from "commander";
+import type { Quota } from "../../client/index.ts";
+import { parseSize } from "../../lib/parse.ts";
+import { integerParser } from "../argument-parsers.ts";
+import { displayPrefix, prefixToJson } from "./du.ts";
+import { CommandError, EXIT } from "../exit.ts";
+import type { ListItem } from "../output.ts";
+import { addSubcommand, sessionAction, type Session, warnIfEmpty } from "../session.ts";
+import { pluralize, formatSize } from "../units.ts";
+
+interface SetFlags {
+  readonly bytes?: number;
+  readonly keys?: number;
+  readonly eachChild?: true;
+}
+
+export function addQuotaCommands(program: Command): void {
+  const group = program.command("quota").description("Limit the keys and bytes under a prefix.");
+  addSubcommand(group, "set <prefix>", [
+    "Refuse writes that would grow a prefix beyond a limit.",
+    "set /registry/ --each-child --bytes 500MiB",
+  ])
+    .option("--bytes <size>", "the limit on live bytes, as quorate du counts them", readSize)
+    .option("--keys <n>", "the limit on the number of keys", integerParser(0))
+    .option("--each-child", "limit each child of the prefix instead of their total")
+    .hook("preAction", (command) => requireLimit(command.opts()))
+    .action(sessionAction("write", set));
+  addSubcommand(group, "list", ["List the quotas and their use.", "list"]).action(
+    sessionAction("read", async ({ client, output }) => {
+      output.lines((await client.quotas.list()).map(toListItem));
+      warnIfEmpty(output, "there are no quotas");
+    }),
+  );
+  addSubcommand(group, "delete <prefix>", ["Delete the quotas of a prefix.", "delete /registry/"])
+    .option("--each-child", "delete only the quota on each child")
+    .action(
+      sessionAction("write", async ({ client, output }, prefix: string, flags: SetFlags) => {
+        const deleted = await client.quotas.delete(prefix, { eachChild: flags.eachChild });
+        if (deleted === 0) {
+          throw new CommandError("this prefix has no such quota: see quorate quota list", EXIT.no);
+        }
+        output.print(`deleted ${pluralize(deleted, "quota")} of ${prefix}`, { prefix, deleted });
+      }),
+    );
+}
+
+function readSize(text: string): number {
+  const bytes = parseSize(text);
+  if (bytes !== null && Number.isSafeInteger(bytes)) return bytes;
+  throw new InvalidArgumentError("Use a size such as 4096, 500MB or 2GiB.");
+}
+
+function requireLimit({ bytes, keys }: SetFlags): void {
+  if (bytes !== undefined || keys !== undefined) return;
+  throw new InvalidArgumentError("a quota needs --bytes, --keys, or both");
+}
+
+async function set(
+  { client, output, warn }: Session,
+  prefix: string,
+  flags: SetFlags,
+): Promise<void> {
+  const { bytes, keys, eachChild = false } = flags;
+  const isThis = (quota: Quota) =>
+    quota.prefix === prefix && quota.keyEncoding === undefined && quota.eachChild === eachChild;
+  const old = (await client.quotas.list()).find(isThis);
+  await client.quotas.set(prefix, { maxBytes: bytes, maxKeys: keys, eachChild });
+  const limits = [
+    ...(bytes === undefined ? [] : [pluralize(bytes, "byte")]),
+    ...(keys === undefined ? [] : [pluralize(keys, "key")]),
+  ];
+  const scope = `${eachChild ? "each child of " : ""}${prefix === "" ? "the store" : prefix}`;
+  output.print(`limited ${scope} to ${limits.join(" and ")}`, {
+    prefix,
+    each_child: eachChild,
+    max_bytes: bytes ?? null,
+    max_keys: keys ?? null,
+  });
+  const dropped = [
+    bytes === undefined && old?.maxBytes !== null && old && `--bytes ${old.maxBytes}`,
+    keys === undefined && old?.maxKeys !== null && old && `--keys ${old.maxKeys}`,
+  ].find(Boolean);
+  if (dropped) warn(`this replaces the limit ${dropped}: to have both, set them in one command`);
+  // The quota is set, so a failure to measure it must not be reported as that of the command.
+  const now = (await client.quotas.list().catch(() => [])).find(isThis);
+  if (now === undefined || now.used < 1) return;
+  const fullest = now.fullest === null ? scope : displayPrefix(now.fullest);
+  const use = `${pluralize(now.keys, "key")} and ${pluralize(now.bytes, "byte")}`;
+  warn(`${fullest} already has ${use}, so writes that grow it are refused`);
+}
+
+function toListItem(quota: Quota): ListItem {
+  const { eachChild, maxBytes, maxKeys, keys, bytes, used, fullest } = quota;
+  const prefix = displayPrefix(quota);
+  const figures = { each_child: eachChild, max_bytes: maxBytes, max_keys: maxKeys, keys, bytes };
+  const child = fullest && displayPrefix(fullest);
+  return {
+    row: {
+      prefix,
+      scope: eachChild ? "each child" : "total",
+      keys: maxKeys === null ? keys : `${keys} of ${maxKeys}`,
+      bytes:
+        maxBytes === null ? formatSize(bytes) : `${formatSize(bytes)} of ${formatSize(maxBytes)}`,
+      used: `${Math.floor(100 * used)} %`,
+      fullest: child,
+    },
+    data: { ...prefixToJson(quota), ...figures, used, fullest: fullest && prefixToJson(fullest) },
+    raw: [prefix, ...Object.values(figures), used, child],
+  };
+}

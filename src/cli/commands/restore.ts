@@ -1,0 +1,127 @@
+/** `quorate restore`: creates the data directory of one member of a new cluster from a backup. */
+import type { Command } from "commander";
+import { identityOption, outputOption } from "../global-options.ts";
+import { Output, type OutputFlags } from "../output.ts";
+import { Progress } from "../progress.ts";
+import { warn } from "../session.ts";
+import { formatLocalTime, readRestorePoint } from "../times.ts";
+import { formatSize } from "../units.ts";
+import { addSettings, type Config, resolveOfflineConfig } from "../../server/config/config.ts";
+import { formatRestorePoint } from "../../server/config/values.ts";
+import { runOffline } from "../offline-command.ts";
+import { formatTime } from "../../lib/time.nodejs.ts";
+import type { RestoreOptions } from "../../server/offline/restore.ts";
+
+const NOTES = `
+Given a directory or s3://bucket/prefix, as in --backup-to, it restores the newest backup there.
+With --to, it replays the log archive up to the last write before that time. It follows earlier
+restores. If the location has several timelines to choose from, it prints a command for each.
+Restore every member from the same file, with the same --initial-cluster, into its own empty data
+directory. Then start them all with the same settings.
+The file may be a snapshot of etcd 3.4 to 3.7, or its member/snap/db. Keys always keep their
+revisions and versions. If the cluster was not written to after the backup, as in a move from etcd,
+--keep-revisions keeps the history too.
+
+Examples:
+  quorate restore s3://backups/prod --to latest --dry-run
+  zcat monday.backup.gz | quorate restore - --name n1 --data-dir n1
+  quorate restore s3://backups/prod --to 14:05 --identity key.txt --name n1 --data-dir n1
+  quorate restore etcd-snapshot.db --keep-revisions --name n1 --data-dir n1
+  quorate restore monday.backup --name n1 --data-dir n1 \\
+    --initial-cluster n1=http://127.0.0.1:5001,n2=http://127.0.0.1:5002,n3=http://127.0.0.1:5003`;
+
+type Flags = RestoreOptions &
+  OutputFlags & { readonly identity?: string; readonly dryRun?: boolean };
+
+export function addRestoreCommand(program: Command): void {
+  const command = program
+    .command("restore")
+    .description("Restore a backup into the data directory of a new cluster's member.")
+    .argument(
+      "<file>",
+      "a backup, an etcd snapshot, a --backup-to location, or - for standard input",
+    );
+  addSettings(command, ["name", "data-dir", "initial-cluster", "peer-url"])
+    .option("--keep-revisions", "keep the backup's revision and history; restart all clients")
+    .option("--to <time|revision|latest>", "replay the log archive up to there", readRestorePoint)
+    .option("--dry-run", "read and replay everything, but write nothing")
+    .addOption(identityOption())
+    .addOption(outputOption())
+    .addHelpText("after", NOTES)
+    .action((from: string, given: Flags, self: Command) => {
+      const { keepRevisions = false, to, identity, output, dryRun } = given;
+      const flags = { keepRevisions, to, identityFile: identity, output };
+      if (dryRun === true) return checkAndPrint(from, flags);
+      return restoreAndPrint(from, resolveOfflineConfig(self), flags);
+    });
+}
+
+/** Runs `work` with a progress line. */
+function withProgress<Result>(
+  flags: Flags,
+  work: (options: RestoreOptions) => Promise<Result>,
+): Promise<Result> {
+  const progress = new Progress(new Output(process.stderr));
+  return work({
+    ...flags,
+    onProgress: (done, bytes) => progress.show(`${formatSize(bytes)} ${done}`),
+    onWarning(line) {
+      progress.end();
+      warn(line);
+    },
+  }).finally(() => progress.end());
+}
+
+function describeState(revision: number, keys: number, time: number | null): string {
+  const when = time === null ? "" : `, as of ${formatLocalTime(time)}`;
+  return `revision ${revision}, ${keys} keys${when}`;
+}
+
+function checkAndPrint(from: string, flags: Flags): Promise<void> {
+  return runOffline(flags, async (output) => {
+    const { readRestorable } = await import("../../server/offline/restore.ts");
+    const content = await withProgress(flags, (options) => readRestorable(from, options));
+    content.close?.();
+    const { file, time = null } = content;
+    const { revision, liveKeys: keys } = content.store;
+    output.print(
+      `A restore would have ${describeState(revision, keys, time)}. Nothing was written.`,
+      {
+        file,
+        revision,
+        keys,
+        ...(time !== null && { time: formatTime(time) }),
+        dry_run: true,
+      },
+    );
+  });
+}
+
+function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<void> {
+  return runOffline(flags, async (output) => {
+    // Imported here, as the other commands start faster without it.
+    const { restore } = await import("../../server/offline/restore.ts");
+    const { name, dataDir } = config;
+    const restored = await withProgress(flags, (options) => restore(from, config, options));
+    const { file, cluster, revision, compactRevision, keys, index, time = null } = restored;
+    const point = flags.to === undefined ? "" : ` with --to ${formatRestorePoint(flags.to)}`;
+    output.print(
+      `${dataDir} holds node ${name} of a new cluster: ` +
+        `${describeState(revision, keys, time)}.\n` +
+        `Restore every other member from ${file}${point}, then start them all. ` +
+        `Start this one with:\n` +
+        `  quorate serve --name ${name} --data-dir ${dataDir} …`,
+      {
+        name,
+        file,
+        data_dir: dataDir,
+        cluster,
+        revision,
+        compact_revision: compactRevision,
+        keys,
+        index,
+        ...(time !== null && { time: formatTime(time) }),
+      },
+    );
+  });
+}

@@ -1,0 +1,97 @@
+/** `quorate serve`: reads the configuration, and runs a node. */
+import { flushCompileCache } from "node:module";
+import { isatty } from "node:tty";
+import { type Command, Option } from "commander";
+import about from "../../../package.json" with { type: "json" };
+import { variableWarnings } from "../variables.ts";
+import { OperatorError } from "../../lib/operator-error.ts";
+import { readTextFile } from "../../lib/text.nodejs.ts";
+import { ignoredVariableWarnings } from "../../server/config/etcd/sources.ts";
+import {
+  addSettings,
+  type Config,
+  formatAsFlags,
+  resolveConfig,
+} from "../../server/config/config.ts";
+import { variableOf } from "../../server/config/settings.ts";
+import { portsWithTls } from "../../server/config/tls-settings.ts";
+
+const NOTES = `
+Flags override environment variables, which override the file.
+
+Examples:
+  quorate serve
+  quorate serve --name n1 --data-dir n1 --client-listen 127.0.0.1:4001 \\
+    --initial-cluster n1=http://127.0.0.1:5001,n2=http://127.0.0.1:5002,n3=http://127.0.0.1:5003`;
+
+/** Adds `serve`. Its action rejects with InputError if the configuration cannot be used. */
+export function addServeCommand(program: Command): void {
+  const command = program
+    .command("serve")
+    .description("Run a node. Without options, it starts a single-node cluster.");
+  const file = new Option(
+    "--config <path>",
+    'read settings from a JSON file such as {"name": "n1"}',
+  );
+  addSettings(command)
+    .addOption(file.env(variableOf("config")))
+    .addHelpText("after", NOTES)
+    .action(({ config: path }: { readonly config?: string }, self: Command) => {
+      const text = path ? readTextFile(path, `--config ${path}`) : "";
+      const config = resolveConfig(self, path ? { path, text } : null);
+      const { env } = process;
+      return start(config, [...variableWarnings(program, env), ...ignoredVariableWarnings(env)]);
+    });
+}
+
+/**
+ * Runs a node until it is stopped. `reword` adapts the message of a failed start to the flags that
+ * the operator uses. Rejects with InputError before anything is opened.
+ */
+export async function start(
+  config: Config,
+  warnings: readonly string[],
+  reword = (message: string) => message,
+): Promise<never> {
+  const { clients, peers } = portsWithTls(config);
+  const hasTls = clients || peers;
+  // Under systemd, SIGHUP means reload rather than a terminal hangup.
+  const isService = process.env["SYSTEMD_EXEC_PID"] === String(process.pid);
+  // Ignores SIGHUP during startup, when there are no certificates to reload yet.
+  if (hasTls || isService) process.on("SIGHUP", () => {});
+  // Imported here, as the client commands start faster without it.
+  const [{ setV8Flags }, { openLog, openLogOutput }, { runUntilSignal }, ports, { serve }] =
+    await Promise.all([
+      import("../../server/process/v8-flags.ts"),
+      import("../../server/process/log.ts"),
+      import("../../server/process/lifetime.ts"),
+      import("../../server/insecure-ports.ts"),
+      import("../../server/serve.ts"),
+    ]);
+  const confirmOpenPorts = ports.checkInsecurePorts(config);
+  // Node.js otherwise writes NODE_COMPILE_CACHE at exit, which a killed node never reaches.
+  flushCompileCache();
+  setV8Flags();
+  const { name, logLevel: level, logFormat } = config;
+  const fds = config.logOutput.map(openLogOutput);
+  const isColourful = fds.every((fd) => isatty(fd));
+  const isPretty = logFormat === "pretty" || (logFormat === "auto" && isColourful);
+  const [fd = process.stdout.fd, ...moreFds] = fds;
+  const log = await openLog({ name, level, isPretty, isColourful, fd, moreFds });
+  // The pretty format omits the effective settings, which would fill many lines of a terminal.
+  log.info(`quorate ${about.version} starts${isPretty ? "" : `: ${formatAsFlags(config)}`}`);
+  for (const warning of warnings) log.warn(warning);
+  const begin = (signal: AbortSignal) => {
+    return serve({ config, log, signal, confirmOpenPorts }).catch((error: unknown) => {
+      if (error instanceof OperatorError) error.message = reword(error.message);
+      throw error;
+    });
+  };
+  if (isService && !hasTls) {
+    process.on("SIGHUP", () => log.info("SIGHUP: there are no certificates to reload"));
+  }
+  const stop = { timeoutSeconds: config.stopTimeout };
+  return hasTls || isService
+    ? runUntilSignal(log, begin, { ...stop, signals: ["SIGINT", "SIGTERM"] })
+    : runUntilSignal(log, begin, stop);
+}

@@ -1,0 +1,227 @@
+/** `quorate user …` and `quorate role …`: manage users, roles and permissions. */
+import { Argument, type Command, InvalidArgumentError, Option } from "commander";
+import type { Permission, PermissionRange, Role, User } from "../../client/index.ts";
+import { CommandError, EXIT } from "../exit.ts";
+import { readName } from "../argument-parsers.ts";
+import {
+  addSubcommand,
+  type CommonOptions,
+  sessionAction,
+  type Session,
+  warnIfEmpty,
+  withSession,
+} from "../session.ts";
+
+interface UserFlags extends CommonOptions {
+  readonly password?: true;
+  readonly role?: readonly string[];
+}
+
+interface RoleFlags extends CommonOptions {
+  readonly read?: readonly string[];
+  readonly write?: readonly string[];
+  readonly readWrite?: readonly string[];
+  readonly operator?: true;
+}
+
+interface RangeFlags extends CommonOptions {
+  readonly exact?: true;
+  readonly end?: string;
+}
+
+export function addUserCommands(program: Command): void {
+  addUsers(program.command("user").description("Manage users and their roles."));
+  addRoles(program.command("role").description("Manage roles and their permissions."));
+}
+
+function addUsers(users: Command): void {
+  addSubcommand(users, "set <name>", ["Create or update a user.", "set ann --password --role app"])
+    .option("--password", "prompt for a new password")
+    .option("--role <name>", "replace the user's roles; may be repeated", collectRepeated)
+    .action(
+      sessionAction(
+        "write",
+        async (session, name: string, { password, role: roles }: UserFlags) => {
+          const { client, passwords, warn } = session;
+          commaWarnings("--role", roles).forEach(warn);
+          const given = password
+            ? await passwords.readNew(`a new password for ${name}`)
+            : undefined;
+          printUser(session, await client.users.put(readName(name), { password: given, roles }));
+        },
+      ),
+    );
+  addSubcommand(users, "get <name>", ["Show a user.", "get ann"]).action(
+    sessionAction("read", async (session, name: string) => {
+      printUser(
+        session,
+        (await session.client.users.get(readName(name))) ?? throwNotFound("user", name),
+      );
+    }),
+  );
+  addSubcommand(users, "list", ["List all users.", "list"]).action(
+    sessionAction("read", async ({ client, output }) => {
+      const lines = (await client.users.list()).map((user) => {
+        return { row: { name: user.name, roles: user.roles.join(" ") }, data: { ...user } };
+      });
+      output.lines(lines);
+      warnIfEmpty(output, "there are no users");
+    }),
+  );
+  for (const [verb, about, method] of [
+    ["grant", "Add one role to a user.", "grantRole"],
+    ["revoke", "Remove one role from a user.", "revokeRole"],
+  ] as const) {
+    addSubcommand(users, `${verb} <name> <role>`, [about, `${verb} ann app`]).action(
+      sessionAction("write", async (session, name: string, role: string) => {
+        printUser(session, await session.client.users[method](readName(name), readName(role)));
+      }),
+    );
+  }
+  addDelete(users, "ann", ({ client }, name) => client.users.delete(name));
+}
+
+function addRoles(roles: Command): void {
+  addRoleSet(roles);
+  addSubcommand(roles, "get <name>", ["Show a role.", "get app"]).action(
+    sessionAction("read", async (session, name: string) => {
+      const role = await session.client.users.getRole(readName(name));
+      printRole(session, role ?? throwNotFound("role", name));
+    }),
+  );
+  addSubcommand(roles, "list", ["List all roles.", "list"]).action(
+    sessionAction("read", async ({ client, output }) => {
+      const lines = (await client.users.roles()).map((role) => {
+        const row = { name: role.name, rights: rightsOf(role) };
+        return { row, data: { ...role }, raw: Object.values(row) };
+      });
+      output.lines(lines);
+      warnIfEmpty(output, "there are no roles");
+    }),
+  );
+  addPermissionChanges(roles);
+  addDelete(roles, "app", ({ client }, name) => client.users.deleteRole(name));
+}
+
+function addRoleSet(roles: Command): void {
+  const keys = "keys with this prefix; may be repeated";
+  const about = "Create a role, or replace all its permissions.";
+  addSubcommand(roles, "set <name>", [about, "set app --read-write app/"])
+    .option("--read <prefix>", `allow reading ${keys}`, collectRepeated)
+    .option("--write <prefix>", `allow writing ${keys}`, collectRepeated)
+    .option("--read-write <prefix>", `allow reading and writing ${keys}`, collectRepeated)
+    .option("--operator", "allow changing members and leadership, compacting, and snapshots")
+    .action((name: string, { read, write, readWrite, operator, ...flags }: RoleFlags) => {
+      if (!read && !write && !readWrite && !operator) {
+        const text = "specify --read, --write, --read-write or --operator";
+        throw new CommandError(text, EXIT.usage);
+      }
+      return withSession(flags, "write", async (session) => {
+        commaWarnings("--read", read).forEach(session.warn);
+        commaWarnings("--write", write).forEach(session.warn);
+        commaWarnings("--read-write", readWrite).forEach(session.warn);
+        const given = { read, write, readwrite: readWrite };
+        const permissions = Object.entries(given).flatMap(([right, prefixes = []]) => {
+          return prefixes.map((prefix) => ({ right, prefix }) as Permission);
+        });
+        const wanted = { name: readName(name), permissions, operator: operator === true };
+        printRole(session, await session.client.users.putRole(wanted));
+      });
+    });
+}
+
+function addPermissionChanges(roles: Command): void {
+  const grants = "Add one permission to a role. It replaces an existing one for the same keys.";
+  const grant = addSubcommand(roles, "grant <name>", [grants, "grant app read shared/"]);
+  grant.addArgument(
+    new Argument("<right>", "what to allow").choices(["read", "write", "readwrite"]),
+  );
+  withRange(grant).action((...given: [string, Permission["right"], string, RangeFlags]) => {
+    const [name, right, prefix, flags] = given;
+    const permission = { right, ...rangeOf(prefix, flags) };
+    return withSession(flags, "write", async (session) => {
+      printRole(session, await session.client.users.grantPermission(readName(name), permission));
+    });
+  });
+  const revokes = "Remove one permission from a role.";
+  withRange(addSubcommand(roles, "revoke <name>", [revokes, "revoke app shared/"])).action(
+    (name: string, prefix: string, flags: RangeFlags) => {
+      const range = rangeOf(prefix, flags);
+      return withSession(flags, "write", async (session) => {
+        printRole(session, await session.client.users.revokePermission(readName(name), range));
+      });
+    },
+  );
+}
+
+function withRange(command: Command): Command {
+  return command
+    .argument("<prefix>", "the key prefix; '' selects all keys")
+    .addOption(new Option("--exact", "select this one key, not a prefix").conflicts("end"))
+    .option("--end <key>", "select the range from <prefix> up to, but not including, this key");
+}
+
+function rangeOf(prefix: string, { exact, end }: RangeFlags): PermissionRange {
+  if (exact) return { key: readName(prefix) };
+  if (end === undefined) return { prefix };
+  return { start: prefix, end: end === "" ? undefined : end };
+}
+
+function addDelete(
+  parent: Command,
+  example: string,
+  remove: (session: Session, name: string) => Promise<void>,
+): void {
+  addSubcommand(parent, "delete <name>", [`Delete a ${parent.name()}.`, `delete ${example}`])
+    .aliases(["rm", "del"])
+    .action(
+      sessionAction("write", async (session, name: string) => {
+        await remove(session, readName(name));
+        session.output.print(`${name} is deleted`, { name });
+      }),
+    );
+}
+
+function throwNotFound(kind: "user" | "role", name: string): never {
+  throw new CommandError(`there is no ${kind} ${name}; see quorate ${kind} list`, EXIT.no);
+}
+
+function collectRepeated(text: string, before: readonly string[] = []): readonly string[] {
+  if (before.length >= 1_000) throw new InvalidArgumentError("At most 1,000 are allowed.");
+  return [...before, text];
+}
+
+/**
+ * Warns about values with commas. Keys may contain commas, so values are never split into lists.
+ */
+function commaWarnings(flag: string, values: readonly string[] = []): string[] {
+  return values
+    .filter((value) => value.includes(","))
+    .map(
+      (value) => `${flag} ${value} is one value with a comma in it; for several, repeat ${flag}`,
+    );
+}
+
+function printUser({ output }: Session, user: User): void {
+  const { name, roles } = user;
+  const text =
+    roles.length === 0
+      ? "no role, and therefore no access: add one with quorate user grant"
+      : `the role${roles.length > 1 ? "s" : ""} ${roles.join(", ")}`;
+  output.print(`${name} has ${text}`, { ...user });
+}
+
+function printRole({ output }: Session, role: Role): void {
+  const rights = rightsOf(role);
+  output.print(`${role.name}: ${rights}`, { ...role }, [role.name, rights]);
+}
+
+function rightsOf({ permissions, operator }: Role): string {
+  const rights = permissions.map(({ right, ...range }) => {
+    if ("prefix" in range) return `${right} ${range.prefix}*`;
+    if ("key" in range) return `${right} ${range.key}`;
+    return `${right} ${range.start} to ${range.end ?? "the last key"}`;
+  });
+  const all = operator ? [...rights, "operate the cluster"] : rights;
+  return all.length === 0 ? "no permissions" : all.join(", ");
+}

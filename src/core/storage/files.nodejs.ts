@@ -1,0 +1,178 @@
+/** Helpers for node:fs: complete reads and writes, private directories, disk space, and errors. */
+import {
+  accessSync,
+  chmodSync,
+  closeSync,
+  constants,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  read,
+  readdirSync,
+  readSync,
+  type Stats,
+  statfsSync,
+  statSync,
+  writev,
+} from "node:fs";
+import { dirname, join } from "node:path";
+import { unlessRefused } from "../../lib/system.nodejs.ts";
+import type { DiskSpace, FilePart, Range } from "./disk.ts";
+
+type Failure = Error | null;
+
+/**
+ * Creates the directory durably if it does not exist, and lets only its owner use it. If it belongs
+ * to another user, its mode stays, as container platforms give access to a group. Throws if this
+ * process cannot use the directory.
+ */
+export function makePrivate(path: string): void {
+  const first = mkdirSync(path, { recursive: true, mode: 0o700 });
+  for (let made = path; first !== undefined && made.length >= first.length; made = dirname(made)) {
+    syncDirectory(dirname(made));
+  }
+  const { mode, uid } = statSync(path);
+  if ((mode & 0o077) !== 0 && uid === process.getuid?.()) chmodSync(path, 0o700);
+  accessSync(path, constants.R_OK | constants.W_OK | constants.X_OK);
+}
+
+function syncDirectory(directory: string): void {
+  const fd = openSync(directory, "r");
+  try {
+    fsyncSync(fd);
+  } finally {
+    closeSync(fd);
+  }
+}
+
+/**
+ * Reads a range synchronously. The result is shorter if the range extends past the end of the file.
+ */
+export function readRangeSync(fd: number, { offset, length }: Range): Uint8Array {
+  const bytes = new Uint8Array(length);
+  let filled = 0;
+  while (filled < length) {
+    const count = readSync(fd, bytes, filled, length - filled, offset + filled);
+    if (count === 0) break;
+    filled += count;
+  }
+  return bytes.subarray(0, filled);
+}
+
+/** Reads into `bytes`. The result is shorter if they extend past the end of the file. */
+export function readRange(
+  fd: number,
+  { offset, bytes }: FilePart,
+  done: (error: Failure, bytes: Uint8Array) => void,
+): void {
+  const readFrom = (filled: number): void => {
+    read(fd, bytes, { offset: filled, position: offset + filled }, (error, count) => {
+      const total = filled + count;
+      if (error !== null || count === 0 || total === bytes.length)
+        done(error, bytes.subarray(0, total));
+      else readFrom(total);
+    });
+  };
+  readFrom(0);
+}
+
+/**
+ * Writes all chunks at `position`, or at the end of the file (null), in as many calls as the system
+ * needs. After an error, `left` has the bytes that were not written.
+ */
+export function writeAll(
+  { fd, position }: { readonly fd: number; readonly position: number | null },
+  chunks: readonly Uint8Array[],
+  done: (error: NodeJS.ErrnoException | null, left: readonly Uint8Array[]) => void,
+): void {
+  const left = chunks.filter((chunk) => chunk.length > 0);
+  if (left.length === 0) return done(null, []);
+  writev(fd, left, position, (error, count) => {
+    if (error !== null) return done(error, left);
+    if (count === 0) return done(new Error("nothing was written"), left);
+    const next = position === null ? null : position + count;
+    writeAll({ fd, position: next }, without(left, count), done);
+  });
+}
+
+/** The chunks without their first `count` bytes. */
+function without(chunks: readonly Uint8Array[], count: number): readonly Uint8Array[] {
+  let skip = count;
+  return chunks.map((chunk) => {
+    const rest = chunk.subarray(skip);
+    skip = Math.max(0, skip - chunk.length);
+    return rest;
+  });
+}
+
+const ADVICE: ReadonlyMap<string, string> = new Map([
+  ["ENOSPC", "the disk is full; free some space, then start again"],
+  ["EDQUOT", "the disk quota is used up; raise it or free some space, then start again"],
+  ["EIO", "the disk has failed; check it before this node starts again"],
+  ["EROFS", "the file system is read-only; see the kernel's log for why, and mount it again"],
+  ["EACCES", "access is denied; the directory must belong to the user who runs Quorate"],
+  ["EPERM", "not permitted; the directory must belong to the user who runs Quorate"],
+  ["EMFILE", "too many open files; raise the limit (ulimit -n)"],
+  ["ENFILE", "too many open files on this machine"],
+  ["EFBIG", "the file would exceed the size limit (ulimit -f)"],
+]);
+
+/** Describes the error, with advice for the operator if there is any. */
+export function describeFsError(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  const code = "code" in error && typeof error.code === "string" ? error.code : "";
+  const advice = ADVICE.get(code);
+  return advice === undefined ? error.message : `${advice} (${code})`;
+}
+
+/** Identifies an open file, socket or directory on this machine. */
+export type Inode = Readonly<Pick<Stats, "dev" | "ino">>;
+
+/** Returns an error if `path` no longer refers to this inode, otherwise null. */
+export function checkSameInode(path: string, { dev, ino }: Inode): Error | null {
+  try {
+    const found = statSync(path, { throwIfNoEntry: false });
+    if (found?.ino === ino && found.dev === dev) return null;
+    const what = found === undefined ? "removed or moved" : "replaced";
+    return new Error(
+      `${path} was ${what} while in use: check that the data directory is intact, then start again`,
+    );
+  } catch (error) {
+    return error as Error;
+  }
+}
+
+/**
+ * The minimum number of free inodes, since a node must create new files before it removes old ones.
+ */
+const FILES_MIN = 16;
+
+/** Stands in if the system does not tell the space. Writes then wait when the disk is full. */
+const UNKNOWN_SPACE = { bavail: 2 ** 50, blocks: 2 ** 50, bsize: 1, frsize: 1, files: 0, ffree: 0 };
+
+/** Returns the disk space of a directory. `bytesMax` is its quota, or null if it has none. */
+export function diskSpaceOf(path: string, bytesMax: number | null): DiskSpace {
+  const { bavail, blocks, bsize, frsize, files, ffree } =
+    unlessRefused(() => statfsSync(path)) ?? UNKNOWN_SPACE;
+  // The counts are in file system fragments. Older versions of Node.js do not report the fragment
+  // size.
+  const unit = frsize || bsize;
+  // Some file systems report 0, as they do not limit the number of files.
+  const free = files > 0 && ffree < FILES_MIN ? 0 : bavail * unit;
+  const total = blocks * unit;
+  if (bytesMax === null) return { free, freeOnDisk: free, total };
+  const left = Math.max(0, bytesMax - bytesIn(path));
+  return { free: Math.min(free, left), freeOnDisk: free, total: Math.min(total, bytesMax) };
+}
+
+function bytesIn(path: string): number {
+  const sizes = readdirSync(path).map((name) => {
+    return statSync(join(path, name), { throwIfNoEntry: false })?.size ?? 0;
+  });
+  return sizes.reduce((sum, size) => sum + size, 0);
+}
+
+/** Whether the disk is full, so that the call may succeed later. */
+export function isDiskFullError(error: NodeJS.ErrnoException | null): boolean {
+  return error?.code === "ENOSPC" || error?.code === "EDQUOT";
+}
