@@ -13,12 +13,10 @@ export interface Clock {
   defer(run: () => void): void;
 }
 
-/** A clock with the additional timers and hooks that a running node needs. */
+/** A clock with the additional hooks that a running node needs. */
 export interface Runtime extends Clock {
   /** Monotonic time, including suspend. Its origin differs from that of `now`. */
   nowWithSuspend(): number;
-  /** Calls `run` every `ms`. Returns a function that cancels the timer. */
-  every(ms: number, run: () => void): () => void;
   /** Labels the work that starts now, so that event loop stalls can be attributed to it. */
   labelWork(what: string): void;
 }

@@ -1,5 +1,15 @@
-/** Runs the background jobs of a node, and stops all of them at shutdown. */
-import { nodeClock } from "./clock.nodejs.ts";
+/**
+ * Runs the recurring work of a node (docs/ARCHITECTURE.md#jobs), and stops it at shutdown.
+ *
+ * Waking an idle process costs more than most jobs do. So a job that is due waits for Raft's next
+ * tick, which calls `runDue`. The timer here fires only if no tick comes in time.
+ */
+import type { Clock } from "./clock.ts";
+
+/** How long a job that is due waits for a tick. */
+const TICK_WAIT_MS = 150;
+/** A job with a shorter interval than the usual tick's does not wait. */
+const USUAL_TICK_MS = 100;
 
 export interface Job {
   /** Runs the step now, unless its previous run is still in progress. */
@@ -7,13 +17,24 @@ export interface Job {
   readonly cancel: () => void;
 }
 
+interface Schedule {
+  readonly run: () => void;
+  readonly intervalMs: () => number;
+  /** When the current interval began. */
+  since: number;
+}
+
 export class Jobs {
+  readonly #clock: Clock;
+  readonly #onRun: (name: string) => void;
+  readonly #schedules = new Set<Schedule>();
   readonly #stopped = new AbortController();
   readonly #stops: (() => void)[] = [];
-  readonly #onRun: (name: string) => void;
+  #stopTimer = (): void => {};
 
   /** `onRun` gets the name of each job that starts a run, for the event loop monitor. */
-  constructor(onRun: (name: string) => void = () => {}) {
+  constructor(clock: Clock, onRun: (name: string) => void = () => {}) {
+    this.#clock = clock;
     this.#onRun = onRun;
   }
 
@@ -22,8 +43,11 @@ export class Jobs {
     return this.#stopped.signal;
   }
 
-  /** Runs `step` at this interval. Runs never overlap. An exception stops the process. */
-  every(name: string, intervalMs: number, step: () => void | Promise<void>): Job {
+  /**
+   * Runs `step` at this interval. If the interval is a function, each tick calls it again. Runs
+   * never overlap. An exception stops the process.
+   */
+  every(name: string, ms: number | (() => number), step: () => void | Promise<void>): Job {
     let inFlight: Promise<void> | undefined;
     const run = (): void => {
       if (inFlight !== undefined || this.signal.aborted) return;
@@ -31,10 +55,24 @@ export class Jobs {
       const result = step();
       if (result instanceof Promise) inFlight = result.finally(() => (inFlight = undefined));
     };
-    const cancel = nodeClock.every(intervalMs, run);
-    this.onStop(cancel);
-    return { run, cancel };
+    const intervalMs = typeof ms === "number" ? () => ms : ms;
+    const schedule = { run, intervalMs, since: this.#clock.now() };
+    this.#schedules.add(schedule);
+    this.#setTimer();
+    return { run, cancel: () => void this.#schedules.delete(schedule) };
   }
+
+  readonly runDue = (): void => {
+    const now = this.#clock.now();
+    for (const schedule of this.#schedules) {
+      const ms = schedule.intervalMs();
+      if (now < schedule.since + ms) continue;
+      // The wait for a tick does not lower a job's rate. Runs that a pause has cost are dropped.
+      schedule.since = now < schedule.since + 2 * ms ? schedule.since + ms : now;
+      schedule.run();
+    }
+    this.#setTimer();
+  };
 
   /** Registers the stop function of a component that schedules its own work. */
   onStop(stop: () => void): void {
@@ -44,6 +82,23 @@ export class Jobs {
 
   stop(): void {
     this.#stopped.abort();
+    this.#stopTimer();
     for (const stop of this.#stops.splice(0)) stop();
   }
+
+  #setTimer(): void {
+    this.#stopTimer();
+    if (this.signal.aborted || this.#schedules.size === 0) return;
+    let at = Number.POSITIVE_INFINITY;
+    for (const schedule of this.#schedules) at = Math.min(at, deadlineOf(schedule));
+    const clock = this.#clock;
+    // After a pause, timers fire before sockets are read. Jobs must not judge peers before that.
+    this.#stopTimer = clock.after(Math.ceil(at - clock.now()), () => clock.defer(this.runDue));
+  }
+}
+
+/** When a job runs even without a tick. */
+function deadlineOf({ since, intervalMs }: Schedule): number {
+  const ms = intervalMs();
+  return since + ms + (ms < USUAL_TICK_MS ? 0 : TICK_WAIT_MS);
 }

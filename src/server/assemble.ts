@@ -28,7 +28,6 @@ import { Prng } from "../lib/random.ts";
 import type { CurrentConfiguration } from "../core/driver/node.ts";
 import { openOrRepair, type RepairResult, type RepairOptions } from "../core/driver/repair.ts";
 import type { SnapshotEvent } from "../core/driver/snapshots.ts";
-import type { Log } from "./process/log.ts";
 import { collectGarbage } from "./process/v8-flags.ts";
 import { memberOf } from "../core/raft/membership.ts";
 import type { RaftStatus } from "../core/raft/status.ts";
@@ -111,7 +110,7 @@ export async function openNode(
     calls: transport.calls,
     ...sharedWithService(context),
     scrubStatus: () => opened.scrub.counters(),
-    ...serviceOptions(config, { log, self, peers, transport, opened }),
+    ...serviceOptions(config, { self, peers, transport, opened }, context),
     warn: (line) => log.warn(line),
     clusterIds: newClusterIds(self),
     wallClock: Date.now,
@@ -196,15 +195,14 @@ function observersOf(options: Context) {
   };
 }
 
-interface ServiceParts extends Pick<NodeComponents, "self" | "peers" | "transport" | "opened"> {
-  readonly log: Log;
-}
-
 /** The KV service's options that come from the settings and from the peer state. */
 function serviceOptions(
   config: Config,
-  { log, self, peers, transport, opened: { node, headroom } }: ServiceParts,
+  parts: Pick<NodeComponents, "self" | "peers" | "transport" | "opened">,
+  { log, jobs }: Context,
 ): Pick<KvServiceDeps, "limits" | "clientUrlOf" | "peerUrlOf" | "formatOf" | "capacity" | "audit"> {
+  const { self, peers, transport } = parts;
+  const { node, headroom } = parts.opened;
   const { name, auditLog: path, auditFailure } = config;
   const isStrict = auditFailure === "refuse";
   const clientUrlOf = (id: NodeId) =>
@@ -221,7 +219,7 @@ function serviceOptions(
     peerUrlOf: (id) => (id === name ? self.peerUrl : (peers.get(id)?.url ?? null)),
     formatOf: (id) => (id === name ? FORMAT : transport.formatOf(id)),
     capacity: capacityOf(config, headroom),
-    audit: path === null ? null : openAuditLog({ node: name, path, isStrict, log }),
+    audit: path === null ? null : openAuditLog({ node: name, path, isStrict, log }, jobs),
   };
 }
 

@@ -8,6 +8,7 @@ import { RateLimit } from "../lib/rate-limit.ts";
 import type { AuditAction, AuditLog, AuditRecord } from "../service/audit.ts";
 import { nameFromByteString } from "../service/auth/names.ts";
 import { ServiceError } from "../net/request/errors.ts";
+import type { Jobs } from "../lib/jobs.nodejs.ts";
 import { OperatorError } from "../lib/operator-error.ts";
 import type { Log } from "./process/log.ts";
 import { LogSink } from "./process/log-sink.ts";
@@ -42,12 +43,12 @@ const UNAUTHENTICATED_BOUND_BYTES_MAX = 128;
 const LIMIT = { perSecond: 1, burst: 100 } as const;
 
 /** Throws OperatorError if the file cannot be written. */
-export function openAuditLog({ node, path, isStrict, log }: AuditOptions): AuditLog {
+export function openAuditLog({ node, path, isStrict, log }: AuditOptions, jobs: Jobs): AuditLog {
   const fd = openFile(path);
   const sink = new LogSink(fd, (lines) => {
     log.error(`the audit log lost ${lines} lines because ${path} could not be written`);
   });
-  if (path !== "-") reopenAfterRotation(path, { fd, sink, log });
+  if (path !== "-") reopenAfterRotation(path, { fd, sink, log }, jobs);
   const limit = new RateLimit(LIMIT);
   let omitted = 0;
   let reservedChars = 0;
@@ -108,26 +109,21 @@ interface OpenLogFile {
 }
 
 /** Reopens the file after log rotation has moved it away. */
-function reopenAfterRotation(path: string, { fd, sink, log }: OpenLogFile): void {
+function reopenAfterRotation(path: string, { fd, sink, log }: OpenLogFile, jobs: Jobs): void {
   let { ino } = fstatSync(fd);
   const logError = throttled((why: string) => log.error(why));
-  const check = async (): Promise<void> => {
+  jobs.every("the audit log rotation", ROTATION_CHECK_MS, async () => {
     const found = await stat(path).catch(() => null);
-    if (found?.ino !== ino) {
-      try {
-        const next = openFile(path);
-        ({ ino } = fstatSync(next));
-        sink.moveTo(next);
-      } catch (error) {
-        if (!(error instanceof OperatorError)) throw error;
-        logError(`${error.message}; logging continues to the old file`);
-      }
+    if (found?.ino === ino) return;
+    try {
+      const next = openFile(path);
+      ({ ino } = fstatSync(next));
+      sink.moveTo(next);
+    } catch (error) {
+      if (!(error instanceof OperatorError)) throw error;
+      logError(`${error.message}; logging continues to the old file`);
     }
-    scheduleCheck();
-  };
-  // Schedule each check after the previous one, because `stat` hangs on a failed disk.
-  const scheduleCheck = () => setTimeout(() => void check(), ROTATION_CHECK_MS).unref();
-  scheduleCheck();
+  });
 }
 
 /** Estimates the length of an action's line. JSON escapes can make it six times as long. */

@@ -2,7 +2,6 @@
 import { IDLE_CHECK_INTERVAL_MS, IdleCollector } from "./process/idle-collector.ts";
 import { announceReady } from "./process/ready.ts";
 import { allocatedBytes, startCollection, stopPretenuring } from "./process/v8-flags.ts";
-import { READ_PROBE_INTERVAL_MS } from "../service/cluster/read-probe.ts";
 import type { Gate } from "../service/gate.ts";
 import { SCRUB_STEP_MS } from "../core/storage/scrub.ts";
 import { startBackups } from "./backups.ts";
@@ -24,13 +23,13 @@ const SELF_SIGNED_INTERVAL_MS = 5_000;
 export function startBackgroundJobs(parts: NodeComponents, gate: Gate, context: Context): void {
   const { log, jobs, monitoring } = context;
   jobs.onStop(monitoring.loopMonitor.start());
-  jobs.onStop(parts.opened.node.start());
-  jobs.onStop(parts.service.start());
-  jobs.onStop(startDivergenceCheck(parts, log));
-  jobs.onStop(announceReady(() => gate.health.isReady, log));
+  jobs.onStop(parts.opened.node.start(jobs.runDue));
+  parts.service.start(jobs);
+  startDivergenceCheck(parts, context);
+  announceReady(() => gate.health.isReady, log, jobs);
   parts.service.whenCaughtUp(() => {
     stopPretenuring();
-    jobs.every("the read probe", READ_PROBE_INTERVAL_MS, () => parts.service.readProbe.run());
+    parts.service.readProbe.start(jobs);
   });
   watchQuorum(parts, gate, context);
   warnIfNoLeader(parts, gate, context);

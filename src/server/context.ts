@@ -51,7 +51,10 @@ export async function createContext(options: StartOptions): Promise<Context> {
   const { config, log } = options;
   const { lookup } = new NameResolver({ log, clock: nodeClock });
   checkNodeInternals();
-  const security = await openSecurity(config, log, lookup);
+  const free = freeMemory(memoryAllowances().garbage);
+  const turns = new WorkProfiler(() => performance.now(), cpuTimeMs, free.check);
+  const jobs = new Jobs(nodeClock, (name) => turns.begin(name));
+  const security = await openSecurity(config, { log, jobs }, lookup);
   const backupTarget = await openBackupTarget(config, lookup);
   const signedTokens = await openSignedTokens(config.authToken);
   const files = openFileLimit();
@@ -68,8 +71,6 @@ export async function createContext(options: StartOptions): Promise<Context> {
     largeQuotaWarning(config),
   ];
   for (const warning of warnings) if (warning !== null) log.warn(warning);
-  const free = freeMemory(memoryAllowances().garbage);
-  const turns = new WorkProfiler(() => performance.now(), cpuTimeMs, free.check);
   const monitoring = new Monitoring({ config, log, security, filesMax: files }, turns);
   return {
     ...options,
@@ -80,6 +81,6 @@ export async function createContext(options: StartOptions): Promise<Context> {
     turns,
     monitoring,
     requests: createRequestLayer({ log, turns, free }, monitoring.metrics),
-    jobs: new Jobs((name) => turns.begin(name)),
+    jobs,
   };
 }

@@ -6,13 +6,11 @@ import { QUARANTINE_FILE } from "../core/driver/identity.ts";
 import { byteString, byteStringToBytes } from "../lib/bytes.ts";
 import { printable } from "../lib/text.ts";
 import type { Gate } from "../service/gate.ts";
-import { nodeClock } from "../lib/clock.nodejs.ts";
 import { type MemberDigests, DivergenceCheck } from "../service/cluster/divergence.ts";
 import { replaceFile } from "../core/storage/disk.ts";
 import type { NodeComponents } from "./components.ts";
 import type { Context } from "./context.ts";
 import { adviceWhileOpen } from "./damage.ts";
-import type { Log } from "./process/log.ts";
 import { throttled } from "./process/throttle.ts";
 
 /** Limits the text from the file, which may be damaged. */
@@ -55,22 +53,21 @@ export function setUpQuarantine(
   return begin;
 }
 
-/** Compares the states of all members while this node is the leader. Returns a stop function. */
-export function startDivergenceCheck(parts: NodeComponents, log: Log): () => void {
+/** Compares the states of all members while this node is the leader. */
+export function startDivergenceCheck(parts: NodeComponents, { log, jobs }: Context): void {
   const { opened, store, leaders, service, transport } = parts;
-  return new DivergenceCheck({
+  new DivergenceCheck({
     node: opened.node,
     store,
     leaders,
     calls: transport.calls,
-    clock: nodeClock,
     consistencyCheck: service.consistencyCheck,
     onRound: (term, responses) => service.onRound(term, responses),
     timeouts: service.timeouts,
     onStalemate: throttled((responses: readonly MemberDigests[]) => {
       log.error(stalemateMessage(responses));
     }),
-  }).start();
+  }).start(jobs);
 }
 
 function stalemateMessage(responses: readonly MemberDigests[]): string {

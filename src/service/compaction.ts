@@ -7,6 +7,7 @@ import { type Ages, type Retention, Timeline } from "../core/kv/mvcc/retention.t
 import type { KvStore } from "../core/kv/store.ts";
 import type { RaftNode } from "../core/driver/node.ts";
 import type { Millis } from "../lib/clock.ts";
+import type { Jobs } from "../lib/jobs.nodejs.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import type { Call } from "../net/request/call.ts";
 import { waitForFirstSlice } from "../net/request/slices.ts";
@@ -29,10 +30,9 @@ const INTERVAL_MS = 1_000;
 /** Freeing this many changes takes about a millisecond. */
 const PURGE_MAX = 2_048;
 
-/** Returns a stop function. */
-export function startCompaction(deps: CompactionDeps): () => void {
-  const { node, leaders, store, retention, autoCompaction } = deps;
-  const clock = deps.scheduler.clockFor("compaction");
+export function startCompaction(deps: CompactionDeps, jobs: Jobs): void {
+  const { node, leaders, store, scheduler, retention, autoCompaction } = deps;
+  const { clock } = scheduler;
   const schedule = autoCompaction ? compactionSchedule(autoCompaction, store, clock) : null;
   const timeline = new Timeline();
   const propose = (revision: number | null) => {
@@ -40,7 +40,6 @@ export function startCompaction(deps: CompactionDeps): () => void {
     if (revision !== null) node.submit([encodeCommand({ type: "compact", revision })], () => {});
   };
   const check = () => {
-    stopChecking = clock.after(INTERVAL_MS, check);
     const now = clock.now();
     // Followers take samples too, so that a new leader knows the ages.
     timeline.compact(store.compactRevision);
@@ -50,16 +49,12 @@ export function startCompaction(deps: CompactionDeps): () => void {
     if (retention !== null) propose(store.compactionDue(ages, retention));
     if (schedule !== null) propose(schedule(ages));
   };
-  const purge = () => {
-    const hasMore = store.purge(PURGE_MAX) === PURGE_MAX;
-    stopPurging = clock.after(hasMore ? 0 : INTERVAL_MS, purge);
-  };
-  let stopChecking = clock.after(INTERVAL_MS, check);
-  let stopPurging = clock.after(INTERVAL_MS, purge);
-  return () => {
-    stopChecking();
-    stopPurging();
-  };
+  jobs.every("the compaction check", INTERVAL_MS, () => scheduler.defer("compaction", check));
+  let hasMore = false;
+  const purgeIntervalMs = (): number => (hasMore ? 0 : INTERVAL_MS);
+  jobs.every("compaction", purgeIntervalMs, () => {
+    hasMore = store.purge(PURGE_MAX) === PURGE_MAX;
+  });
 }
 
 /**

@@ -48,6 +48,7 @@ import { Traffic } from "./cluster/traffic.ts";
 import { Writer, type WriterDeps } from "./writes.ts";
 import type { Txn } from "../core/kv/commands/operation.ts";
 import { isReadOnly } from "../core/kv/commands/txn.ts";
+import type { Jobs } from "../lib/jobs.nodejs.ts";
 import { Scheduler } from "../lib/scheduler.ts";
 import { type Timeouts, timeoutsFor } from "../lib/timeouts.ts";
 import { workingMemoryBytes } from "../net/request/limits.ts";
@@ -149,7 +150,6 @@ export class KvService {
   readonly #propagation: Propagation;
   #isCaughtUp = false;
   readonly #caughtUpCallbacks: (() => void)[] = [];
-  #isStopped = false;
 
   constructor(given: KvServiceDeps) {
     const timeouts = timeoutsFor(given.limits.electionMs);
@@ -212,8 +212,8 @@ export class KvService {
       requestsPerSecond === null ? null : new RequestRateLimit(requestsPerSecond, clock);
   }
 
-  /** Starts compaction, lease expiry and leader loss detection. Returns a stop function. */
-  start(): () => void {
+  /** Starts compaction, lease expiry and leader loss detection. */
+  start(jobs: Jobs): void {
     const { node, leaders, limits, foundedAt = 0 } = this.#deps;
     const { scheduler } = this;
     const lead = () => {
@@ -222,18 +222,11 @@ export class KvService {
       if (isNew && leaders.leader === leaders.self) this.#formatUpgrade.begin();
     };
     lead();
-    const stopListening = leaders.listen(lead);
-    const stopCompaction = startCompaction({ ...this.#deps, ...limits, scheduler });
-    const stopExpiry = startExpiry(this.#deps);
-    const stopLeaderLoss = this.leaderLoss.start();
-    void this.#catchUpAfterStart();
-    return () => {
-      this.#isStopped = true;
-      stopListening();
-      stopCompaction();
-      stopExpiry();
-      stopLeaderLoss();
-    };
+    jobs.onStop(leaders.listen(lead));
+    startCompaction({ ...this.#deps, ...limits, scheduler }, jobs);
+    startExpiry(this.#deps, jobs);
+    jobs.onStop(this.leaderLoss.start());
+    void this.#catchUpAfterStart(jobs.signal);
   }
 
   /** Called on the leader, with the members' responses to each round of the divergence check. */
@@ -434,12 +427,12 @@ export class KvService {
   }
 
   /** Waits until this node has applied every write that was acknowledged before its start. */
-  async #catchUpAfterStart(): Promise<void> {
+  async #catchUpAfterStart(stopped: AbortSignal): Promise<void> {
     const { limits, leaders } = this.#deps;
     // Each attempt times out only so that the loop notices a stop. The timeout allows for two
     // calls, because the previous attempt's call may still be in flight.
     const tryMs = 3 * limits.callTimeoutMs;
-    while (!this.#isStopped && !this.#isCaughtUp && !leaders.isRemoved) {
+    while (!stopped.aborted && !this.#isCaughtUp && !leaders.isRemoved) {
       this.#isCaughtUp = await this.tryCatchUp(tryMs);
     }
     if (this.#isCaughtUp) for (const run of this.#caughtUpCallbacks.splice(0)) run();

@@ -8,6 +8,7 @@ import type { LeaseId } from "../core/kv/mvcc/version.ts";
 import type { RaftNode } from "../core/driver/node.ts";
 import type { Term } from "../core/raft/types.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
+import type { Jobs } from "../lib/jobs.nodejs.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import type { LeaderWatch } from "./cluster/leader-watch.ts";
 import type { Writer } from "./writes.ts";
@@ -79,16 +80,12 @@ export interface ExpiryDeps {
   readonly node: Pick<RaftNode<unknown>, "submit" | "whenApplied" | "clusterTime">;
   readonly store: KvStore;
   readonly leaders: LeaderWatch;
-  readonly clock: Clock;
 }
 
-/** The interval between expiry checks. A lease may expire this much too late. */
+/** The interval between expiry checks, while an entry is due within `LOOKAHEAD_MS`. */
 const POLL_INTERVAL_MS = 50;
-/**
- * The interval between expiry checks while this node is a follower or has no leases. A new lease
- * may expire this much too late.
- */
-const IDLE_POLL_INTERVAL_MS = 250;
+const LOOKAHEAD_MS = 250;
+const IDLE_POLL_INTERVAL_MS = 500;
 /** The limit on keys that one entry expires, because an entry is applied in one step. */
 export const EXPIRED_KEYS_MAX = 1_000;
 /**
@@ -101,8 +98,8 @@ const TICK_MS = 500;
  */
 const TOKEN_TICK_MS = 60_000;
 
-/** Expires leases and tokens while this node is the leader. Returns a stop function. */
-export function startExpiry({ node, store, leaders, clock }: ExpiryDeps): () => void {
+/** Expires leases and tokens while this node is the leader. */
+export function startExpiry({ node, store, leaders }: ExpiryDeps, jobs: Jobs): void {
   let pendingTerm: Term | null = null;
   // One entry at a time: on a slow disk, every check would otherwise propose it again.
   const propose = (command: PlainCommand): void => {
@@ -112,13 +109,14 @@ export function startExpiry({ node, store, leaders, clock }: ExpiryDeps): () => 
       else node.whenApplied(position, () => (pendingTerm = null));
     });
   };
+  const intervalMs = (): number => {
+    if (leaders.leader !== leaders.self) return IDLE_POLL_INTERVAL_MS;
+    const soon = node.clusterTime() + LOOKAHEAD_MS;
+    const isDue = store.leases.due(soon, 1).length > 0 || soon >= nextTick(store);
+    return isDue ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS;
+  };
   const poll = () => {
-    const isLeader = leaders.leader === leaders.self;
-    stopTimer = clock.after(
-      isLeader && store.leases.size > 0 ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS,
-      poll,
-    );
-    if (!isLeader || pendingTerm === leaders.now.term) return;
+    if (leaders.leader !== leaders.self || pendingTerm === leaders.now.term) return;
     const clusterTime = node.clusterTime();
     // As in etcd, a CORRUPT alarm freezes the keys. Overdue leases end when it is disarmed.
     const isFrozen = hasAlarm(store.alarms, "corrupt");
@@ -127,8 +125,7 @@ export function startExpiry({ node, store, leaders, clock }: ExpiryDeps): () => 
     if (ids.length > 0) propose({ type: "expire", ids });
     else if (clusterTime >= nextTick(store)) propose({ type: "clock" });
   };
-  let stopTimer = clock.after(POLL_INTERVAL_MS, poll);
-  return () => stopTimer();
+  jobs.every("lease expiry", intervalMs, () => store.guard.contained("lease expiry", poll));
 }
 
 /**

@@ -18,6 +18,7 @@ import { startArchiver } from "./scheduled-node.ts";
 import { Prng } from "../support/prng.ts";
 import { sized } from "../support/sized.ts";
 import { eventually, until } from "../support/until.ts";
+import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 
 const THREE = ["n1", "n2", "n3"];
 
@@ -32,7 +33,7 @@ async function start(
   }: LabOptions = {},
 ) {
   const lab = await Lab.start(names, options);
-  const jobs = new Jobs();
+  const jobs = new Jobs(nodeClock);
   const pending = new Set();
   const stop = async () => {
     jobs.stop();
@@ -78,7 +79,7 @@ async function start(
     const recipient = recipientOf(id);
     const used = recipient === null ? target : await encryptedTarget(target, [recipient]);
     starters.set(id, () => {
-      const own = new Jobs();
+      const own = new Jobs(nodeClock);
       jobs.onStop(() => own.stop());
       stops.get(id)?.stop();
       stops.set(id, own);
@@ -394,7 +395,7 @@ test("without an archive, each generation still has a start, and is no new timel
   ]);
   const archived = await writeArchived();
   faults.set("n1", "refused");
-  const [{ node, core, store, service }, jobs] = [lab.nodes[0], new Jobs()];
+  const [{ node, core, store, service }, jobs] = [lab.nodes[0], new Jobs(nodeClock)];
   await service.write(putOf("k", "later"), within(60_000));
   const source = { node, core, store, backups: service.backups };
   const settings = { partMs: 0, backupMs: 1_000 };

@@ -2,8 +2,8 @@
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
 import { afterEach, expect, test } from "vitest";
-import type { Runtime } from "../../src/lib/clock.ts";
 import { nodeClock } from "../../src/lib/clock.nodejs.ts";
+import { testJobs } from "../support/jobs.ts";
 
 const cleanUps: (() => void)[] = [];
 afterEach(() => {
@@ -35,7 +35,7 @@ function block(ms: number): void {
 }
 
 /** Returns the order of a tick and a heartbeat that both became due during a pause. */
-async function orderAfterPause(every: Runtime["every"]): Promise<string[]> {
+async function orderAfterPause(every): Promise<string[]> {
   const { near, far } = await socketPair();
   const order: string[] = [];
   const heard = new Promise<void>((resolve) => {
@@ -60,11 +60,9 @@ async function orderAfterPause(every: Runtime["every"]): Promise<string[]> {
   return order;
 }
 
-test("after a pause, pending socket data is read before a tick runs", async () => {
-  expect(await orderAfterPause((ms, run) => nodeClock.every(ms, run))).toEqual([
-    "heartbeat",
-    "tick",
-  ]);
+test("after a pause, pending socket data is read before a job runs", async () => {
+  const every = (ms: number, run: () => void) => testJobs().every("a job", ms, run).cancel;
+  expect(await orderAfterPause(every)).toEqual(["heartbeat", "tick"]);
 });
 
 test("control case: after a pause, a plain setInterval runs before sockets are read", async () => {
@@ -73,24 +71,6 @@ test("control case: after a pause, a plain setInterval runs before sockets are r
     return () => clearInterval(timer);
   };
   expect(await orderAfterPause(bare)).toEqual(["tick", "heartbeat"]);
-});
-
-test("canceling an interval also cancels a tick that is already due", async () => {
-  let ticks = 0;
-  await new Promise<void>((resolve) => {
-    // In the next timers phase, the interval defers its callback, and the timeout cancels it.
-    setImmediate(() => {
-      const stop = nodeClock.every(1, () => {
-        ticks += 1;
-      });
-      setTimeout(() => {
-        stop();
-        setImmediate(() => setImmediate(resolve));
-      }, 1);
-      block(20);
-    });
-  });
-  expect(ticks).toBe(0);
 });
 
 test("deferred callbacks run after the current task, in order", async () => {

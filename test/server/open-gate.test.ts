@@ -22,7 +22,7 @@ const CRASHED = { index: 1, isFinal: false };
 let jobs;
 beforeEach(() => {
   vi.useFakeTimers();
-  jobs = new Jobs();
+  jobs = new Jobs(nodeClock);
 });
 afterEach(() => {
   jobs.stop();

@@ -3,7 +3,7 @@ import { testJobs } from "../support/jobs.ts";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { watchSpace } from "../../src/server/space-monitor.ts";
 
-const FAKED = ["performance", "setInterval", "setImmediate"] as const;
+const FAKED = ["performance", "setTimeout", "clearTimeout", "setImmediate"] as const;
 beforeEach(() => void vi.useFakeTimers({ toFake: [...FAKED] }));
 afterEach(() => void vi.useRealTimers());
 

@@ -7,6 +7,7 @@ import type { CompactionPolicy } from "../../src/service/auto-compaction.ts";
 import { startCompaction } from "../../src/service/compaction.ts";
 import { ManualClock } from "../core/watch/fixtures.ts";
 import { putOf } from "./lab.ts";
+import { testJobs } from "../support/jobs.ts";
 
 const MINUTE = 60;
 
@@ -16,9 +17,12 @@ function nodeWith(autoCompaction: CompactionPolicy) {
   const clock = new ManualClock();
   const scheduler = new Scheduler(clock);
   const node = { submit: ([bytes]: Uint8Array[]) => store.apply(bytes, 0), clusterTime: () => 0 };
-  startCompaction({ node, store, leaders, scheduler, retention: null, autoCompaction } as never);
-  // `clock.pass` stops just before its end time, so start 1 ms late to include each second's timer.
-  clock.pass(1);
+  startCompaction(
+    { node, store, leaders, scheduler, retention: null, autoCompaction } as never,
+    testJobs(clock),
+  );
+  // Without ticks, jobs run a little late. This offset includes the run of each second.
+  clock.pass(500);
   /** Lets time pass, with one write each second if `isBusy`. */
   const pass = (seconds: number, isBusy = true) => {
     for (let second = 0; second < seconds; second++) {

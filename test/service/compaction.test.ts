@@ -7,6 +7,7 @@ import { startCompaction } from "../../src/service/compaction.ts";
 import { ManualClock } from "../core/watch/fixtures.ts";
 import { keyFor, Lab, within } from "./lab.ts";
 import { eventually } from "../support/until.ts";
+import { testJobs } from "../support/jobs.ts";
 
 const TIMEOUT_MS = 10_000;
 /** More keys than the test's commands purge as a side effect. */
@@ -48,14 +49,16 @@ test("an exception in one compaction check does not stop later checks", () => {
     throw new Error("a bug");
   };
   const store = { compactionDue, purge: () => 0 };
-  const stop = startCompaction({
-    node: { clusterTime: () => 0 },
-    leaders: { leader: "n1", self: "n1" },
-    store,
-    scheduler,
-    retention: {},
-  });
+  startCompaction(
+    {
+      node: { clusterTime: () => 0 },
+      leaders: { leader: "n1", self: "n1" },
+      store,
+      scheduler,
+      retention: {},
+    },
+    testJobs(clock),
+  );
   clock.pass(3_500);
-  stop();
   expect(report).toHaveBeenCalledTimes(3);
 });

@@ -9,6 +9,7 @@ import { startCompaction } from "../../src/service/compaction.ts";
 import { chunksOf, put, restored } from "../core/kv/fixtures.ts";
 import { ManualClock } from "../core/watch/fixtures.ts";
 import { Prng } from "../support/prng.ts";
+import { testJobs } from "../support/jobs.ts";
 
 const AGE_MS = 20_000;
 const DAY_MS = 86_400_000;
@@ -60,7 +61,9 @@ class Leader {
     this.beginTerm();
     const parts = { node: this, store: this.store, leaders: { self: "n1", leader: "n1" } };
     const scheduler = new Scheduler(this.clock);
-    this.#stop = startCompaction({ ...parts, scheduler, ...this.#settings } as never);
+    const jobs = testJobs(this.clock);
+    this.#stop = () => jobs.stop();
+    startCompaction({ ...parts, scheduler, ...this.#settings } as never, jobs);
   }
 
   ageOf(revision: number): number | undefined {

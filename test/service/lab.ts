@@ -33,6 +33,7 @@ import type { StorageError } from "../../src/core/storage/storage-error.ts";
 import type { ForwardReply, MembershipRequest } from "../../src/net/peer/call-schemas.ts";
 import { PeerCallError } from "../../src/net/peer/peer-link.ts";
 import { eventually } from "../support/until.ts";
+import { Jobs } from "../../src/lib/jobs.nodejs.ts";
 
 /** Long enough for a busy machine. Tests force an election by partitioning a node. */
 const ELECTION_MS = 300;
@@ -103,7 +104,11 @@ export class Lab {
     const lab = new Lab(options);
     const ids = names as readonly NodeId[];
     for (const id of ids) lab.#nodes.set(id, await lab.#open(id, ids));
-    for (const { node, service } of lab.nodes) lab.#closers.push(node.start(), service.start());
+    for (const { node, service } of lab.nodes) {
+      const jobs = new Jobs(nodeClock);
+      lab.#closers.push(node.start(jobs.runDue), () => jobs.stop());
+      service.start(jobs);
+    }
     return lab;
   }
 

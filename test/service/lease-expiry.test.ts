@@ -1,9 +1,11 @@
 /** Lease expiry on the leader. */
 import { expect, onTestFinished, test } from "vitest";
+import { UNGUARDED } from "../../src/lib/guard.ts";
 import { startExpiry } from "../../src/service/leases.ts";
 import { eventually } from "../support/until.ts";
-import { EventQueue } from "../verify/sim/events.ts";
+import { ManualClock } from "../core/watch/fixtures.ts";
 import { keyFor, Lab, putOf, within } from "./lab.ts";
+import { testJobs } from "../support/jobs.ts";
 
 test("leases do not expire during a CORRUPT alarm, and expire once it is disarmed", async () => {
   const lab = await Lab.start(["n1"]);
@@ -15,28 +17,27 @@ test("leases do not expire during a CORRUPT alarm, and expire once it is disarme
   await service.alarms.change({ ...alarm, isOn: true }, within());
   lab.resumeClock();
   const overdueAt = store.clusterTime + 1_000;
-  await eventually(() => expect(store.clusterTime).toBeGreaterThan(overdueAt));
+  await eventually(() => expect(service.clusterTime).toBeGreaterThan(overdueAt));
   expect(store.get(keyFor("k"))).not.toBeNull();
   await service.alarms.change({ ...alarm, isOn: false }, within());
   await eventually(() => expect(store.get(keyFor("k"))).toBeNull());
 });
 
 test("the leader does not propose an expiry again while it waits for the commit", () => {
-  const events = new EventQueue();
-  const clock = { after: (ms, run) => events.after(ms, run) };
+  const clock = new ManualClock();
   const applied: (() => void)[] = [];
   const node = {
-    clusterTime: () => events.now,
+    clusterTime: () => clock.now(),
     submit: (_, done) => done({ index: 1, term: 1 }),
     whenApplied: (_, done) => applied.push(done),
   };
   const leaders = { self: "n1", leader: "n1", now: { term: 1 } };
-  const store = { alarms: [], leases: { size: 1, due: () => [7] } };
+  const store = { guard: UNGUARDED, alarms: [], leases: { size: 1, due: () => [7] } };
   const countAfterChecks = () => {
-    for (let check = 0; check < 10; check++) events.step();
+    clock.pass(500);
     return applied.length;
   };
-  startExpiry({ node, store, leaders, clock });
+  startExpiry({ node, store, leaders }, testJobs(clock));
   expect(countAfterChecks()).toBe(1);
   applied[0]();
   expect(countAfterChecks()).toBe(2);

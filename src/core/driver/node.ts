@@ -19,6 +19,7 @@ import { CommitRecorder } from "./commit-recorder.ts";
 import type { ChunkResponse, SnapshotChunk } from "./incoming-snapshot.ts";
 import { ReadBatches, type ReadDone, type ReadProof } from "./read-batches.ts";
 import type { SavedSnapshot, Snapshots } from "./snapshots.ts";
+import { Ticker } from "./ticker.ts";
 import { type Waiter, Waiters } from "./waiters.ts";
 
 /** The time limit for applying entries in one turn, so that heartbeats are not delayed. */
@@ -92,8 +93,7 @@ export class RaftNode<Result> {
   private batchUntil = 0;
   private stopBatchTimer: (() => void) | null = null;
   private isTurnScheduled = false;
-  /** The earliest extra tick that was requested. */
-  private tick: { readonly time: Millis; readonly cancel: () => void } | null = null;
+  private readonly ticker: Ticker;
   private isRetired = false;
   /** The last applied command, for error reports if its deferred work fails. */
   private lastCommand: Entry | null = null;
@@ -107,16 +107,19 @@ export class RaftNode<Result> {
     this.waiters = new Waiters(bytesOf, deps.guard, deps.resultsBytesMax);
     this.lastStatus = deps.raft.status(deps.runtime.now());
     this.reads = new ReadBatches(deps);
+    this.ticker = new Ticker({ ...deps, wake: () => this.wake() });
     deps.snapshots.attach((input) => this.enqueue(input));
   }
 
-  /** Starts the tick timer. Returns a function that stops it, without aborting writes in flight. */
-  start(): () => void {
-    const { raft, runtime, snapshots } = this.deps;
-    const stopTicks = runtime.every(raft.core.options.tickMs, () => this.enqueue({ type: "tick" }));
+  /**
+   * Starts the ticks. Other recurring work can share their wake-ups through `onTick`. Returns a
+   * function that stops them, without aborting writes in flight.
+   */
+  start(onTick: () => void = () => {}): () => void {
+    this.ticker.start(onTick);
     return () => {
-      stopTicks();
-      snapshots.stop();
+      this.ticker.stop();
+      this.deps.snapshots.stop();
     };
   }
 
@@ -260,7 +263,7 @@ export class RaftNode<Result> {
     const roundAt = isFirst ? deps.raft.nextReadRoundAt : null;
     if (roundAt === null) return;
     if (roundAt <= deps.runtime.now()) this.enqueue({ type: "tick" });
-    else this.tickAt(roundAt);
+    else this.ticker.requestAt(roundAt);
   }
 
   /** Calls `done` once this node has applied up to `index`. Returns a cancel function. */
@@ -329,6 +332,7 @@ export class RaftNode<Result> {
     runtime.labelWork("consensus");
     const now = runtime.now();
     for (const input of inputs) raft.step(input, now);
+    this.ticker.step(now);
     if (this.requests.length > 0 && !this.isBatching) this.flushRequests();
     this.reads.begin();
     this.handleReady(raft.drain());
@@ -362,7 +366,15 @@ export class RaftNode<Result> {
     this.batchUntil = now + Math.min(delayMs, BATCH_DELAY_MS);
   }
 
-  /** The order of these steps matters. */
+  /**
+   * The order of these steps matters:
+   *
+   * 1. Messages leave first, so that the followers' disks work at the same time as this one.
+   * 2. The write starts before entries are applied, which can take long. Votes and
+   *    acknowledgements wait for it, because they promise that it is durable.
+   * 3. A snapshot is installed before the entries that follow it are applied.
+   * 4. Reads complete after that, so that most find their index already applied.
+   */
   private handleReady(ready: Ready): void {
     this.send(ready.messages);
     this.write(ready);
@@ -375,19 +387,7 @@ export class RaftNode<Result> {
     const { term } = this.deps.raft.core;
     for (const transfer of ready.snapshotsTo) this.deps.snapshots.sendTo(transfer, term);
     if (ready.moreCommitted) this.wake();
-    if (ready.tickAt !== null) this.tickAt(ready.tickAt);
-  }
-
-  /** The Raft core has no clock, so it needs a tick input at the time that it requested. */
-  private tickAt(time: Millis): void {
-    if (this.tick !== null && this.tick.time <= time) return;
-    this.tick?.cancel();
-    const { runtime } = this.deps;
-    const cancel = runtime.after(time - runtime.now(), () => {
-      this.tick = null;
-      this.enqueue({ type: "tick" });
-    });
-    this.tick = { time, cancel };
+    if (ready.tickAt !== null) this.ticker.requestAt(ready.tickAt);
   }
 
   private write(ready: Ready): void {

@@ -11,7 +11,9 @@ import { asIndex, type Index, type NodeId, type Position, type Term } from "./ty
 /** Campaigns when the election timer has run out. Candidates use the same timer. */
 export function onFollowerTick(core: Core): void {
   if (core.role.kind === "follower") pollIfStalled(core, core.role);
-  if (core.now < core.electionAt) return;
+  if (core.now + core.options.tickMs < core.electionAt) return;
+  // All followers tick with the same heartbeats, so rounded deadlines would often split the vote.
+  if (core.now < core.electionAt) return core.requestTick(core.electionAt);
   // The node's own vote would wait for the pending write, which may never complete.
   if (core.mayCampaign && !core.isWriting) onElectionTimeout(core);
   else core.resetElectionTimer();

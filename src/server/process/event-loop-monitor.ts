@@ -13,7 +13,7 @@ import type { Log } from "./log.ts";
 const CHECK_INTERVAL_MS = 50;
 /** Checks are rarer while the loop is less busy than this, because each one wakes the process. */
 const IDLE_UTILIZATION = 0.05;
-const IDLE_CHECK_INTERVAL_MS = 250;
+const IDLE_CHECK_INTERVAL_MS = 1_000;
 /** No single task should take longer. The election timeout is normally several times as long. */
 export const LONG_TASK_MS = 50;
 /** How long the longest turn is remembered. */

@@ -1,22 +1,21 @@
 /** Announces that the node serves clients: in the log, and to systemd. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { nodeClock } from "../../lib/clock.nodejs.ts";
+import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import type { Log } from "./log.ts";
 
 const CHECK_MS = 20;
 const NOTIFY_MS = 10_000;
 
-/** Announces readiness once, as soon as `isReady` returns true. Returns a cancel function. */
-export function announceReady(isReady: () => boolean, log: Pick<Log, "info" | "warn">): () => void {
-  const stop = nodeClock.every(CHECK_MS, () => {
+/** Announces readiness once, as soon as `isReady` returns true. */
+export function announceReady(isReady: () => boolean, log: Log, jobs: Jobs): void {
+  const job = jobs.every("the wait for readiness", CHECK_MS, () => {
     if (!isReady()) return;
-    stop();
+    job.cancel();
     // etcd's log line, which installers and test harnesses wait for.
     log.info("ready to serve client requests");
     notifySystemd("serving", log);
   });
-  return stop;
 }
 
 /**

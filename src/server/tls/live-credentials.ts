@@ -1,6 +1,7 @@
 /** TLS credentials that are reloaded on SIGHUP, and shortly after their files change. */
 import { stat } from "node:fs/promises";
 import type { RevocationCheck } from "./certs/revoked.ts";
+import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import type { Log } from "../process/log.ts";
 import {
@@ -39,7 +40,6 @@ export class LiveCredentials {
   /** The state of the files at the last reload (`#read`) and at the last poll (`#seen`). */
   #read: string;
   #seen: string;
-  #isPolling = false;
   #warned = { text: "", at: 0 };
 
   private constructor({ files, policy, log }: Source, loaded: Loaded, state: string) {
@@ -51,7 +51,6 @@ export class LiveCredentials {
     this.#current = loaded;
     this.#apply(loaded);
     process.on("SIGHUP", () => void this.#attempt(() => this.#reload()));
-    setInterval(() => void this.#attempt(() => this.#poll()), POLL_INTERVAL_MS).unref();
   }
 
   /** Rejects with OperatorError if the files cannot be used. */
@@ -73,8 +72,20 @@ export class LiveCredentials {
     this.#onChange.push(run);
   }
 
+  /** The dates have their own job, so that a hung file system does not stop their check. */
+  follow(jobs: Jobs): void {
+    jobs.every("the TLS file check", POLL_INTERVAL_MS, () => this.#attempt(() => this.#poll()));
+    jobs.every("the TLS date check", POLL_INTERVAL_MS, () => this.#attempt(() => this.#refresh()));
+  }
+
+  #refresh(): void {
+    const current = this.#current;
+    if (current.isOutdated()) this.#apply({ ...current, ...current.refresh() });
+    this.#checkDates();
+  }
+
   /** No failure may end the node, because all members can get the same files at once. */
-  async #attempt(step: () => Promise<void>): Promise<void> {
+  async #attempt(step: () => void | Promise<void>): Promise<void> {
     try {
       await step();
     } catch (error) {
@@ -85,14 +96,7 @@ export class LiveCredentials {
 
   /** Reloads once two polls see the same state, because the files are replaced one at a time. */
   async #poll(): Promise<void> {
-    const current = this.#current;
-    if (current.isOutdated()) this.#apply({ ...current, ...current.refresh() });
-    this.#checkDates();
-    // If the file system hangs, further calls would take the threads that the log needs.
-    if (this.#isPolling) return;
-    this.#isPolling = true;
     const state = await stateOf(this.#files);
-    this.#isPolling = false;
     const isSettled = state === this.#seen;
     this.#seen = state;
     if (isSettled && state !== this.#read) await this.#reload();

@@ -4,6 +4,7 @@ import { Agent, buildConnector, type Dispatcher } from "undici";
 import type { TlsOptions } from "../../net/listener/tls.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import type { Config } from "../config/config.ts";
+import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import type { Log } from "../process/log.ts";
 import { throttled } from "../process/throttle.ts";
 import { autoTlsFiles, renewAutoTls } from "./auto-tls.ts";
@@ -34,13 +35,15 @@ const CONNECT_MS = 10_000;
 /** Rejects with OperatorError if a certificate, key or revocation list is invalid. */
 export async function openSecurity(
   config: Config,
-  log: Log,
+  { log, jobs }: { readonly log: Log; readonly jobs: Jobs },
   lookup: LookupFunction,
 ): Promise<Security> {
   const has = portsWithTls(config);
   const open = (files: TlsFiles) => LiveCredentials.open(files, log, policyOf(config));
   const clients = has.clients ? await open(await clientFiles(config, log)) : null;
   const peers = has.peers ? await open(await peerFiles(config, log)) : null;
+  clients?.follow(jobs);
+  peers?.follow(jobs);
   for (const line of tlsWarnings(config)) log.warn(line);
   const own = clients ?? peers;
   const dispatcher =

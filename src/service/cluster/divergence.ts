@@ -20,7 +20,7 @@ import type {
 } from "../../net/peer/call-schemas.ts";
 import { PeerCallError } from "../../net/peer/peer-link.ts";
 import { QUARANTINED } from "../../net/peer/report-codec.ts";
-import type { Clock } from "../../lib/clock.ts";
+import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import { type ConsistencyCheck, digestsDiffer } from "./consistency-check.ts";
 import { asCallError } from "./leader-calls.ts";
@@ -32,7 +32,6 @@ export interface DivergenceDeps {
   readonly store: Pick<KvStore, "commands" | "revision">;
   readonly calls: Pick<PeerCalls, "digest" | "report">;
   readonly leaders: LeaderWatch;
-  readonly clock: Clock;
   readonly consistencyCheck: ConsistencyCheck;
   /** Called in each round, with each member's capacity. */
   onRound(term: Term, responses: readonly MemberCapacity[]): void;
@@ -84,31 +83,18 @@ export class DivergenceCheck {
   #comparison: Comparison | null = null;
   /** The members that have diverged, and have sent no plausible digest since. */
   readonly #diverged = new Set<NodeId>();
-  #isStopped = false;
-  #stopTimer = () => {};
 
   constructor(deps: DivergenceDeps) {
     this.#deps = deps;
   }
 
-  /** Returns a function that stops the check. */
-  start(): () => void {
-    this.#scheduleRound();
-    return () => {
-      this.#isStopped = true;
-      this.#stopTimer();
-    };
-  }
-
-  #scheduleRound(): void {
-    const delayMs = isIdle(this.#comparison, this.#deps.store) ? IDLE_ROUND_MS : ROUND_MS;
-    this.#stopTimer = this.#deps.clock.after(delayMs, () => void this.#round());
-  }
-
-  async #round(): Promise<void> {
-    const comparison = this.#currentComparison();
-    if (comparison !== null) await this.#compare(comparison);
-    if (!this.#isStopped) this.#scheduleRound();
+  start(jobs: Jobs): void {
+    const intervalMs = (): number =>
+      isIdle(this.#comparison, this.#deps.store) ? IDLE_ROUND_MS : ROUND_MS;
+    jobs.every("the consistency check", intervalMs, () => {
+      const comparison = this.#currentComparison();
+      return comparison === null ? undefined : this.#compare(comparison);
+    });
   }
 
   /**

@@ -2,6 +2,7 @@
  * Checks in the background that this node can serve a linearizable read. Hearing the leader does
  * not prove that: a follower may be unable to send, or be far behind.
  */
+import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 import type { ReadBarrier } from "./read-barrier.ts";
@@ -13,7 +14,9 @@ export interface ReadProbeDeps {
   readonly warn?: (line: string) => void;
 }
 
-export const READ_PROBE_INTERVAL_MS = 500;
+const INTERVAL_MS = 500;
+/** The interval while the probe passes under the same leader. Each probe takes four messages. */
+const PASSING_INTERVAL_MS = 2_000;
 /**
  * After a failure, this many reads in a row must each succeed in half the time. A node at the limit
  * of its capacity would otherwise flap.
@@ -26,6 +29,7 @@ export const READS_TIME_OUT =
 export class ReadProbe {
   readonly #deps: ReadProbeDeps;
   #successesNeeded = 0;
+  #probedLeader: LeaderWatch["leader"] = null;
 
   constructor(deps: ReadProbeDeps) {
     this.#deps = deps;
@@ -43,10 +47,19 @@ export class ReadProbe {
     return this.#deps.leaders.leader === this.#deps.leaders.self;
   }
 
+  start(jobs: Jobs): void {
+    const intervalMs = (): number => {
+      const isSameLeader = this.#probedLeader === this.#deps.leaders.leader;
+      return this.#successesNeeded === 0 && isSameLeader ? PASSING_INTERVAL_MS : INTERVAL_MS;
+    };
+    jobs.every("the read probe", intervalMs, () => this.run());
+  }
+
   /** Tries one read. Calls must not overlap. */
   async run(): Promise<void> {
     const { readBarrier, leaders, timeouts, warn } = this.#deps;
     const { changesSeen } = leaders;
+    this.#probedLeader = leaders.leader;
     const timeoutMs = this.isPassing ? timeouts.requestMs : timeouts.requestMs / 2;
     if (this.#isLeader || (await readBarrier.tryWaitForReadIndex(timeoutMs))) {
       this.#successesNeeded = Math.max(0, this.#successesNeeded - 1);

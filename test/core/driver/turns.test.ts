@@ -56,7 +56,6 @@ class SingleNode {
           nowWithSuspend: () => this.now,
           defer: (run) => void this.#deferred.push(run),
           after: () => () => {},
-          every: () => () => {},
           labelWork: (what) => void this.labels.push(what),
         },
         transport: { send: () => {}, sendSnapshot: () => {} },

@@ -93,7 +93,6 @@ function optionsOf(disk: SimDisk, voters: readonly NodeId[]) {
       nowWithSuspend: () => 0,
       defer: () => {},
       after: () => () => {},
-      every: () => () => {},
       labelWork: () => {},
     },
     transport: { send: () => {}, sendSnapshot: () => {} },

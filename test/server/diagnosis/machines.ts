@@ -23,6 +23,7 @@ import { SimNetwork } from "../../verify/sim/network.ts";
 import { raftOptions } from "../../verify/sim/options.ts";
 import { createReceiver } from "../../verify/sim/receiver.ts";
 import { SimClock } from "../../verify/sim/sim-clock.ts";
+import { Jobs } from "../../../src/lib/jobs.nodejs.ts";
 
 export const urlOf = (id) => `http://${id}.test:5001`;
 const TIMEOUT_MS = 20_000;
@@ -192,8 +193,8 @@ export class Machine {
       network.present(id, incarnation);
       return { from: id, incarnation, since, start: this.opened.start, epoch, peerUrl };
     };
-    const clock = new SimClock(site.events, site.random);
-    const runtime = clock.runtime(() => generation === this.#generation, run);
+    const clock = new SimClock(site.events);
+    const runtime = clock.runtime(run);
     const readAt = (...call) => run(() => disk.readAt(...call));
     await this.#open(runtime, network.transportOf({ id, presents, readAt, unreachable() {} }));
     if (!self.joined) await this.#confirmFirstStart(presents);
@@ -209,7 +210,7 @@ export class Machine {
         if (to !== id) network.deliver(id, to, (peer) => peer.hello(sender));
     };
     sayHello();
-    runtime.every(200, sayHello);
+    new Jobs(runtime).every("hello", 200, sayHello);
   }
 
   async #open(runtime, transport) {

@@ -15,6 +15,7 @@ import { openSecurity } from "../../../src/server/tls/security.ts";
 import { configWith } from "../config/configuration.ts";
 import { until } from "../../support/until.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { testJobs } from "../../support/jobs.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 
@@ -74,7 +75,10 @@ async function securityWith(given: Record<string, string | Buffer>) {
   const warnings: string[] = [];
   const note = (line: string) => warnings.push(line);
   const log = { info() {}, error: note, warn: note };
-  const security = await openSecurity(configWith(Object.fromEntries(flags)), log as never);
+  const security = await openSecurity(configWith(Object.fromEntries(flags)), {
+    log,
+    jobs: testJobs(),
+  });
   for (const added of process.listeners("SIGHUP").slice(before.length))
     process.off("SIGHUP", added);
   return { ...security, warnings };

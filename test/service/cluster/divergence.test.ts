@@ -4,7 +4,6 @@ import { must } from "../../../src/lib/assert.ts";
 import { KvStore } from "../../../src/core/kv/store.ts";
 import { configurationOf } from "../../../src/core/raft/membership.ts";
 import type { RaftStatus } from "../../../src/core/raft/status.ts";
-import type { Clock, Millis } from "../../../src/lib/clock.ts";
 import type { NodeId, Term } from "../../../src/core/raft/types.ts";
 import { type MemberDigests, DivergenceCheck } from "../../../src/service/cluster/divergence.ts";
 import { NO_QUOTA } from "../../../src/core/kv/state.ts";
@@ -27,42 +26,6 @@ const [n1, n2, n3, n4, n5] = ["n1", "n2", "n3", "n4", "n5"] as NodeId[] as [
   NodeId,
   NodeId,
 ];
-
-/** Time advances only through `tick`. Deferred work runs normally. */
-class TestClock implements Clock {
-  #now = 0;
-  #timer: (() => void) | null = null;
-  #onTimer: () => void = () => {};
-
-  now(): Millis {
-    return this.#now as Millis;
-  }
-
-  after(ms: number, run: () => void): () => void {
-    this.#timer = () => {
-      this.#now += ms;
-      run();
-    };
-    this.#onTimer();
-    return () => {
-      this.#timer = null;
-    };
-  }
-
-  defer(run: () => void): void {
-    setImmediate(run);
-  }
-
-  /** Fires the timer, and waits until the next one is set. */
-  async tick(): Promise<void> {
-    const timer = must(this.#timer, "no timer is set");
-    const next = new Promise<void>((resolve) => {
-      this.#onTimer = resolve;
-    });
-    timer();
-    await next;
-  }
-}
 
 interface Node {
   readonly id: NodeId;
@@ -88,10 +51,11 @@ class Members {
   readonly old = new Set<NodeId>();
   readonly replies = new Map<NodeId, DigestReply>();
   readonly leaders: LeaderWatch;
-  readonly #clock = new TestClock();
+  #now = 0;
+  #round: () => Promise<void>;
 
   constructor({ voters, learners = [] }: Plan) {
-    const clock = this.#clock;
+    const clock = { now: () => this.#now, defer: setImmediate };
     this.nodes = [...voters, ...learners].map((id) => {
       const store = new KvStore();
       const consistencyCheck = new ConsistencyCheck({
@@ -116,12 +80,18 @@ class Members {
         report: async (peer) => this.#report(peer),
       },
       leaders: this.leaders,
-      clock,
       consistencyCheck: leader.consistencyCheck,
       onRound: () => {},
       timeouts: timeoutsFor(500),
       onStalemate: (answers) => this.stalemates.push(answers),
-    }).start();
+    }).start({
+      every: (_name, intervalMs, step) => {
+        this.#round = () => {
+          this.#now += intervalMs();
+          return step();
+        };
+      },
+    });
   }
 
   node(id: NodeId): Node {
@@ -134,7 +104,7 @@ class Members {
   }
 
   async rounds(count: number): Promise<void> {
-    for (let left = count; left > 0; left--) await this.#clock.tick();
+    for (let left = count; left > 0; left--) await this.#round();
   }
 
   /** Runs up to `max` rounds, until a node is marked as corrupt. Returns the number of rounds. */

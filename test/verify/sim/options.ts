@@ -160,7 +160,8 @@ export function raftOptions(options: SimOptions) {
   return {
     heartbeatMs: HEARTBEAT_MS,
     electionMs: ELECTION_MS,
-    tickMs: TICK_MS,
+    // Two thirds of the runs tick once for each heartbeat, as a real node does.
+    tickMs: options.trailingEntries === 0 ? TICK_MS : HEARTBEAT_MS + 1,
     appendEntriesMax: options.appendEntriesMax,
     appendBytesMax: options.appendBytesMax,
     applyEntriesMax: 3,

@@ -1,6 +1,5 @@
 /** A simulated machine's clock, which can drift, and supports process pauses and suspend. */
 import type { Millis, Runtime } from "../../../src/lib/clock.ts";
-import type { Prng } from "../../support/prng.ts";
 import type { EventQueue } from "./events.ts";
 
 export class SimClock {
@@ -9,7 +8,6 @@ export class SimClock {
   /** When the last pause ended. */
   wokeAt = Number.NEGATIVE_INFINITY;
   private readonly events: EventQueue;
-  private readonly random: Prng;
   private pausedUntil = 0;
   /** The total time in suspend, which the monotonic clock does not count. */
   private sleptMs = 0;
@@ -18,9 +16,8 @@ export class SimClock {
   /** Callbacks that are deferred until the pause ends. */
   private held: (() => void)[] = [];
 
-  constructor(events: EventQueue, random: Prng) {
+  constructor(events: EventQueue) {
     this.events = events;
-    this.random = random;
   }
 
   get isPaused(): boolean {
@@ -52,28 +49,22 @@ export class SimClock {
   }
 
   /** Creates the runtime for one process. `run` must do nothing after that process exits. */
-  runtime(isAlive: () => boolean, run: (action: () => void) => void): Runtime {
+  runtime(run: (action: () => void) => void): Runtime {
     const { events } = this;
     return {
       now: () => (((this.asleepFrom ?? events.now) - this.sleptMs) * this.rate) as Millis,
       nowWithSuspend: () => events.now * this.rate,
       defer: (turn) => events.after(0, () => run(turn)),
       after: (ms, action) => {
+        let isWanted = true;
+        const due = () => isWanted && run(() => isWanted && action());
         // A delay below the precision of the clock would repeat forever.
-        events.after(ms > 0 ? Math.max(ms / this.rate, 1e-6) : 0, () => run(action));
-        return () => {};
+        events.after(ms > 0 ? Math.max(ms / this.rate, 1e-6) : 0, due);
+        return () => {
+          isWanted = false;
+        };
       },
       labelWork: () => {},
-      every: (ms, action) => {
-        const again = () => {
-          if (!isAlive()) return;
-          events.after(ms / this.rate, again);
-          // Timers that were due several times during a pause fire once.
-          if (!this.isPaused) run(action);
-        };
-        events.after(this.random.below(ms), again);
-        return () => {};
-      },
     };
   }
 

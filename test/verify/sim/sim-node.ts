@@ -35,6 +35,7 @@ import { SimClock } from "./sim-clock.ts";
 import { openData } from "./open-data.ts";
 import { raftOptions, type SimOptions, TICK_MS } from "./options.ts";
 import type { RareStateCounter } from "./rare-state-counter.ts";
+import { Jobs } from "../../../src/lib/jobs.nodejs.ts";
 
 const HELLO_MS = 1_000;
 
@@ -71,6 +72,7 @@ export interface SimProcess extends RestartedNode {
   readonly wal: Wal;
   readonly scrub: Scrub;
   readonly headroom: Headroom;
+  readonly jobs: Jobs;
   /** The node's start counter. */
   readonly start: number;
 }
@@ -84,6 +86,8 @@ export class SimNode {
   isRunning = false;
   /** Changes on every start and stop, so that callbacks of an earlier process are ignored. */
   generation = 0;
+  /** Called before each run of a job. */
+  onJob = () => {};
   readonly clock: SimClock;
   readonly diskFaults: DiskFaults;
   /** The node may have lost acknowledged entries or votes, and has not recovered yet. */
@@ -119,7 +123,7 @@ export class SimNode {
     this.machine = this.isPresent ? 1 : 0;
     this.bootstrap = configurationOf({ voters: deps.ids });
     this.random = new Prng(`${deps.seed}/node/${deps.id}`);
-    this.clock = new SimClock(deps.events, this.random);
+    this.clock = new SimClock(deps.events);
     this.diskFaults = new DiskFaults({ ...deps, user: this, random: this.random });
     this.disk = new SimDisk(this.diskFaults.schedule);
   }
@@ -201,10 +205,7 @@ export class SimNode {
       // Each start writes log format 1 first, as after an upgrade.
       allowsFiller: () => store.commands > 0,
       disk: this.disk,
-      runtime: this.clock.runtime(
-        () => generation === this.generation,
-        (action) => this.run(generation, action),
-      ),
+      runtime: this.clock.runtime((action) => this.run(generation, action)),
       transport: this.watched(transport),
       machine: store,
       beforeProposal: deps.wallClock && wallClockLogger(store, () => deps.wallClock(this)),
@@ -224,12 +225,13 @@ export class SimNode {
       const { node, raft, wal, scrub, headroom, start, commit } = opened;
       this.identity = identity;
       this.hasLost = identity.since === null || this.isRolledBack;
-      this.life = { node, raft, store, wal, scrub, headroom, start, commit };
+      const jobs = new Jobs(options.runtime, () => this.onJob());
+      this.life = { node, raft, store, wal, scrub, headroom, start, commit, jobs };
       this.noteStart(opened);
       deps.onStart?.(this, this.life);
-      node.start();
-      options.runtime.every(SCRUB_STEP_MS, () => scrub.step());
-      options.runtime.every(HEADROOM_CHECK_INTERVAL_MS, () => headroom.check());
+      node.start(jobs.runDue);
+      jobs.every("the scrub", SCRUB_STEP_MS, () => scrub.step());
+      jobs.every("the free space check", HEADROOM_CHECK_INTERVAL_MS, () => headroom.check());
       const { id, copies } = this;
       const { network } = deps;
       const run = (action: () => void) => this.run(generation, action);
@@ -239,7 +241,7 @@ export class SimNode {
         createReceiver({ id, node, peerRegistry, network, copies, run, presents }),
       );
       this.sayHello();
-      options.runtime.every(HELLO_MS, () => this.sayHello());
+      jobs.every("hello", HELLO_MS, () => this.sayHello());
       deps.onEvent(this);
     });
   }

@@ -22,7 +22,6 @@ import { DivergenceCheck } from "../../../src/service/cluster/divergence.ts";
 import type { ConsistencyCheck } from "../../../src/service/cluster/consistency-check.ts";
 import { KvService, type KvServiceDeps, type ServedNode } from "../../../src/service/kv-service.ts";
 import { LeaderWatch } from "../../../src/service/cluster/leader-watch.ts";
-import { READ_PROBE_INTERVAL_MS } from "../../../src/service/cluster/read-probe.ts";
 import type { PeerCalls } from "../../../src/net/peer/peer-calls.ts";
 import { PeerCallError } from "../../../src/net/peer/peer-link.ts";
 import type { EventQueue } from "./events.ts";
@@ -97,11 +96,9 @@ export class SimServices {
       signedTokens: null,
     });
     this.served.set(node.id, { generation, service, leaders });
-    service.start();
-    const probe = () => {
-      void service.readProbe.run().then(() => clock.after(READ_PROBE_INTERVAL_MS, probe));
-    };
-    if (this.deps.probesReads) service.whenCaughtUp(probe);
+    node.onJob = this.settles(() => {});
+    service.start(life.jobs);
+    if (this.deps.probesReads) service.whenCaughtUp(() => service.readProbe.start(life.jobs));
     const { consistencyCheck } = service;
     consistencyCheck.onCorruption((where) => this.divergenceReports.push(`${node.id} ${where}`));
     new DivergenceCheck({
@@ -109,12 +106,11 @@ export class SimServices {
       store,
       calls,
       leaders,
-      clock,
       consistencyCheck,
       onRound: (term, responses) => service.onRound(term, responses),
       timeouts: service.timeouts,
       onStalemate: (answers) => this.divergenceReports.push(JSON.stringify(answers)),
-    }).start();
+    }).start(life.jobs);
   }
 
   /** Throws if any node has reported divergence. */

@@ -1,0 +1,89 @@
+/** Decides in which turns the Raft core gets a tick, because the core has no timers. */
+import type { Clock, Millis } from "../../lib/clock.ts";
+import type { Raft } from "../raft/raft.ts";
+
+/**
+ * A follower ticks when the leader's messages wake it, and its own timer waits this many intervals.
+ * That is less than any election timeout, and than the gap that the core takes for a pause.
+ */
+const FOLLOWER_INTERVALS = 3;
+
+export interface TickerDeps {
+  readonly raft: Raft;
+  readonly runtime: Clock;
+  /** Schedules a turn. */
+  readonly wake: () => void;
+}
+
+export class Ticker {
+  readonly #deps: TickerDeps;
+  /** Null while the regular ticks are stopped. */
+  #onTick: (() => void) | null = null;
+  #stopTimer = (): void => {};
+  #tickedAt = 0;
+  #isDue = false;
+  #isTimerExtended = false;
+  /** The earliest extra tick that was requested. */
+  #extra: { readonly time: Millis; readonly cancel: () => void } | null = null;
+  #isExtraDue = false;
+
+  constructor(deps: TickerDeps) {
+    this.#deps = deps;
+  }
+
+  /** Calls `onTick` after each turn with a regular tick. */
+  start(onTick: () => void): void {
+    this.#onTick = onTick;
+    this.#setTimer(false);
+  }
+
+  stop(): void {
+    this.#onTick = null;
+    this.#stopTimer();
+    this.#extra?.cancel();
+  }
+
+  requestAt(time: Millis): void {
+    if (this.#extra !== null && this.#extra.time <= time) return;
+    this.#extra?.cancel();
+    const { runtime, wake } = this.#deps;
+    const cancel = runtime.after(time - runtime.now(), () => {
+      this.#extra = null;
+      this.#isExtraDue = true;
+      wake();
+    });
+    this.#extra = { time, cancel };
+  }
+
+  /**
+   * Ticks if that is due. A turn calls this after its other inputs: after a pause, timers fire
+   * before sockets are read, and no deadline may pass while a heartbeat waits in the queue.
+   */
+  step(now: Millis): void {
+    const { raft, runtime } = this.#deps;
+    const { heardLeaderAt, role, options } = raft.core;
+    const hearsLeader = heardLeaderAt === now;
+    const isRegular =
+      this.#isDue ||
+      (hearsLeader && now - this.#tickedAt > options.tickMs / 2) ||
+      (this.#isTimerExtended && role.kind !== "follower");
+    if (isRegular || this.#isExtraDue) raft.step({ type: "tick" }, now);
+    this.#isExtraDue = false;
+    if (!isRegular || this.#onTick === null) return;
+    this.#setTimer(hearsLeader && role.kind === "follower");
+    runtime.defer(this.#onTick);
+  }
+
+  #setTimer(isExtended: boolean): void {
+    const { raft, runtime, wake } = this.#deps;
+    this.#stopTimer();
+    this.#tickedAt = runtime.now();
+    this.#isDue = false;
+    this.#isTimerExtended = isExtended;
+    const ms = raft.core.options.tickMs * (isExtended ? FOLLOWER_INTERVALS : 1);
+    this.#stopTimer = runtime.after(ms, () => {
+      this.#isDue = true;
+      wake();
+    });
+  }
+}
