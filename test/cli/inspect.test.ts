@@ -112,8 +112,11 @@ test.for([
   expect(text).not.toContain("SECRET");
 });
 
-test("hides only the secret fields of commands", () => {
-  const commands = fc.sample(commandOf(fc.constant({ type: "clock" })), { seed: 1, numRuns: 300 });
+test("hides only the secret fields of commands", async () => {
+  const commands = await fc.sample(commandOf(fc.constant({ type: "clock" })), {
+    seed: 1,
+    numRuns: 300,
+  });
   const hidden = commands.flatMap((each) => shown(each).match(/\w+(?=":"\(hidden\))/g) ?? []);
   expect(hidden.filter((name) => !["password_hash", "hash", "token"].includes(name))).toEqual([]);
 });

@@ -165,7 +165,9 @@ test("no event is lost or repeated when the leader and the watched node are kill
     for await (const event of events) if (event.type === "put") found.push(event);
   })();
   const writer = new PairWriter(client);
-  onTestFinished(async () => void (await writer.stop()));
+  onTestFinished(async () => {
+    await writer.stop();
+  });
   await writer.more(30);
   const leader = await cluster.leader();
   await killForTest(cluster, leader);

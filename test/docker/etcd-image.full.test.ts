@@ -17,7 +17,9 @@ async function docker(...args: string[]): Promise<string> {
 
 async function build(tag: string, ...args: string[]): Promise<void> {
   await docker("build", "--quiet", "--network=host", "--force-rm", `--tag=${tag}`, ...args);
-  onTestFinished(async () => void (await docker("rmi", "--no-prune", tag)));
+  onTestFinished(async () => {
+    await docker("rmi", "--no-prune", tag);
+  });
 }
 
 /** Builds on an image without a shell, whose programs print their names. */

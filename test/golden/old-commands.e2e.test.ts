@@ -66,9 +66,9 @@ const steps = fc.array(fc.tuple(command, fc.nat({ max: 9 })), {
   size: "max",
 });
 
-test("version 0.1 applies format 1 commands identically, and rejects newer formats", () => {
+test("version 0.1 applies format 1 commands identically, and rejects newer formats", async () => {
   let [same, refused] = [0, 0];
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (given) => {
       const [now, before] = [new KvStore(), new OldStore()];
       let time = 0;

@@ -16,7 +16,7 @@ const worst = (size: number) => "\u0001".repeat(size);
 describe("incremental JSON", () => {
   const piecesOf = (value: unknown) => [...new LargeJson(0, () => value).pieces()];
 
-  test("equals the result of JSON.stringify", () => {
+  test("equals the result of JSON.stringify", async () => {
     const long = fc.constantFrom("é", '"', "\u0001", "\u{1f600}", "x\u{1f600}").map((character) => {
       return character.repeat(20 * KIB);
     });
@@ -30,7 +30,7 @@ describe("incremental JSON", () => {
         fc.dictionary(fc.string(), fc.option(tie("value"), { nil: undefined })),
       ),
     }));
-    fc.assert(
+    await fc.assert(
       fc.property(value, (given) => {
         expect(piecesOf([given]).join("")).toBe(JSON.stringify([given]));
       }),

@@ -38,7 +38,7 @@ test("responses allow new fields and error codes", () => {
   expect(schemas.Error.properties.code).not.toHaveProperty("enum");
 });
 
-test("a query parameter has one type, and the server accepts each value in its range", () => {
+test("a query parameter has one type, and the server accepts each value in its range", async () => {
   const checked = new Set<string>();
   for (const { path, methods, query, watch } of OPERATIONS) {
     const parsers = { ...watch?.query.shape, ...query.shape };
@@ -52,7 +52,7 @@ test("a query parameter has one type, and the server accepts each value in its r
       const values =
         pattern === undefined
           ? [minimum, maximum].map(String)
-          : fc.sample(fc.stringMatching(new RegExp(pattern)), { numRuns: 300, seed: 1 });
+          : await fc.sample(fc.stringMatching(new RegExp(pattern)), { numRuns: 300, seed: 1 });
       // A pattern can limit a lease id to 20 digits, but not to 64 bits.
       const fitting = values.filter((value) => name !== "lease" || value.length < 20);
       const refused = fitting.filter((value) => !parsers[name].safeParse(value).success);

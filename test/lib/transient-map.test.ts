@@ -5,8 +5,8 @@ import { TransientMap, TransientSet } from "../../src/lib/transient-map.ts";
 
 const steps = fc.array(fc.tuple(fc.boolean(), fc.nat(20)), { minLength: 300, maxLength: 600 });
 
-test("a transient map has the same entries and order as a Map", () => {
-  fc.assert(
+test("a transient map has the same entries and order as a Map", async () => {
+  await fc.assert(
     fc.property(steps, (all) => {
       const map = new TransientMap();
       const model = new Map();

@@ -107,7 +107,7 @@ test("queued connections are accepted one by one, or all at once at shutdown", a
   vi.useRealTimers();
   const { gate, catchUp } = start({ peers: "voting" });
   let accepted = 0;
-  for (let i = 0; i < 100; i++) gate.whenStarted(() => void accepted++);
+  for (let i = 0; i < 100; i++) gate.whenStarted(() => accepted++);
   catchUp();
   for (let i = 0; i < 3; i++) await new Promise(setImmediate);
   expect(accepted).toBeOneOf([1, 2, 3]);

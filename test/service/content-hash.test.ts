@@ -46,8 +46,8 @@ const anyCommand: fc.Arbitrary<Command> = fc
   );
 
 describe("the hash of a revision", () => {
-  test("is unchanged by later writes, compaction and restore", () => {
-    fc.assert(
+  test("is unchanged by later writes, compaction and restore", async () => {
+    await fc.assert(
       fc.property(fc.array(anyCommand, { minLength: 1 }), fc.array(anyCommand), (first, then) => {
         const store = new KvStore();
         for (const command of first) apply(store, command);

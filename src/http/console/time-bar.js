@@ -32,7 +32,9 @@ export function TimeBar({ history }) {
   const [error, setError] = useKeyedState([route.revision, pending], null);
   const [openedAt] = useState(Date.now);
   const input = useRef(null);
-  useLayoutEffect(() => void (route.revision === null && input.current.focus()), []);
+  useLayoutEffect(() => {
+    if (route.revision === null) input.current.focus();
+  }, []);
   const newest = Math.max(history?.current_revision ?? 1, minRevision ?? 1);
   const oldest = Math.min(newest, history?.oldest_revision ?? 1);
   const revision = pending.revision === undefined ? route.revision : Number(pending.revision);

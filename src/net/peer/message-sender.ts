@@ -145,7 +145,7 @@ export class MessageSender {
     const stream = this.#lacksStreams
       ? null
       : await link.stream(this.#connection, { timeoutMs, onLost });
-    if (stream !== null) return void (await stream.send(body));
+    if (stream !== null) return stream.send(body) ?? undefined;
     this.#lacksStreams = true;
     const requestTimeoutMs = transferTimeoutMs(timeoutMs, body.length);
     const { path } = PEER_CALLS.messages;

@@ -296,7 +296,7 @@ function unionOf(ranges: readonly KeyRange[]): KeyRanges {
   return new KeyRanges([0, 1].map((role) => spansOf(ranges.filter((_, at) => at % 2 === role))));
 }
 
-test("permission ranges cover a range if and only if they contain all its keys", () => {
+test("permission ranges cover a range if and only if they contain all its keys", async () => {
   const all = [
     "\0",
     "\0\0",
@@ -312,7 +312,7 @@ test("permission ranges cover a range if and only if they contain all its keys",
     "\xff",
     "\xff\0",
   ].map(key);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(someRange), someRange, (ranges, wanted) => {
       const isCovered = all
         .filter((each) => isKeyInRange(each, wanted))
@@ -344,8 +344,8 @@ test("using a lease needs permission for its attached keys, not for keys between
   expect(statusOf("ann", { type: "revoke", id: 7 })).toBe("ok");
 });
 
-test("permission ranges cover a set of keys if and only if they contain each key", () => {
-  fc.assert(
+test("permission ranges cover a set of keys if and only if they contain each key", async () => {
+  await fc.assert(
     fc.property(fc.array(someRange), fc.uniqueArray(someKey), (ranges, found) => {
       const keys = found.filter((each) => each !== "").toSorted();
       const firstFrom = (start: string) => keys.find((each) => each >= start) ?? null;

@@ -61,9 +61,9 @@ describe("a digest", () => {
     expect(new Set(all).size).toBe(all.length);
   });
 
-  test("stays different from another digest after both get the same input", () => {
+  test("stays different from another digest after both get the same input", async () => {
     const number = fc.maxSafeNat();
-    fc.assert(
+    await fc.assert(
       fc.property(number, number, fc.array(number, { maxLength: 20 }), (one, other, more) => {
         const digests = [one, other].map((first) => {
           const digest = new Digest();

@@ -120,8 +120,8 @@ function expectEqual(store: KvStore, model: FullModel, time: number): void {
   expect(store.leases.due(time, 3)).toEqual(first.map(({ id }) => id));
 }
 
-test("all commands match the model, with or without restores", () => {
-  fc.assert(
+test("all commands match the model, with or without restores", async () => {
+  await fc.assert(
     fc.property(
       fc.array(step, { maxLength: 60, size: "max" }),
       fc.nat({ max: 3 }),

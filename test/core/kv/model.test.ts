@@ -166,8 +166,8 @@ class Pair {
   }
 }
 
-test("the store matches the model under random snapshots, restores and compactions", () => {
-  fc.assert(
+test("the store matches the model under random snapshots, restores and compactions", async () => {
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 80, size: "max" }), (actions) => {
       const pair = new Pair();
       for (const each of actions) pair.run(each);

@@ -90,7 +90,7 @@ function checkUsage(store, model, { prefix: start, depth }) {
   expect(ascending(shares)).toEqual(ascending(model.shares()));
 }
 
-test("usage and quota decisions match the model, also after a restore", () => {
+test("usage and quota decisions match the model, also after a restore", async () => {
   const counts = { refused: 0, passed: 0 };
   const property = fc.property(fc.array(step, { minLength: 20, maxLength: 40 }), (steps) => {
     const model = new UsageModel();
@@ -116,7 +116,7 @@ test("usage and quota decisions match the model, also after a restore", () => {
       checkUsage(choice % 2 === 0 ? copy : original, model, query);
     }
   });
-  fc.assert(property, { numRuns: sized(60, 2_000) });
+  await fc.assert(property, { numRuns: sized(60, 2_000) });
   expect(Math.min(counts.refused, counts.passed)).toBeGreaterThan(100);
 });
 

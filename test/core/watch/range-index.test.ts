@@ -8,11 +8,11 @@ import { workOf } from "../../support/work-done.ts";
 const someKey = fc.string({ unit: fc.constantFrom("a", "b", "\xff"), maxLength: 3 }).map(key);
 const span = fc.record({ start: someKey, end: fc.option(someKey) });
 
-test("the index finds all overlapping ranges while ranges are added and deleted", () => {
+test("the index finds all overlapping ranges while ranges are added and deleted", async () => {
   const steps = fc.array(fc.tuple(fc.oneof(span, span, fc.nat()), someKey, someKey), {
     size: "medium",
   });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (all) => {
       const index = new RangeIndex();
       const entries = [];

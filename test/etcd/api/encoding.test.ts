@@ -53,7 +53,7 @@ function jsonOf(schema, pieces: readonly Uint8Array[]): unknown {
   return JSON.parse(pieces.map((piece) => encoder.push(piece)).join(""));
 }
 
-test("a transaction response matches the library's protobuf and JSON encodings", () => {
+test("a transaction response matches the library's protobuf and JSON encodings", async () => {
   const header = { clusterId: 2n ** 64n - 1n, memberId: 1n, revision: 9n, raftTerm: 300n };
   const encodedIds = encodeIds(header.clusterId, header.memberId);
   const property = fc.property(txn, (result) => {
@@ -72,7 +72,7 @@ test("a transaction response matches the library's protobuf and JSON encodings",
     const json = toJson(TxnResponseSchema, message, { useProtoFieldName: true });
     expect(jsonOf(TxnResponseSchema, pieces)).toEqual(json);
   });
-  fc.assert(property, { numRuns: 25 });
+  await fc.assert(property, { numRuns: 25 });
 });
 
 test("every response field matches the library's JSON encoding", () => {

@@ -30,7 +30,7 @@ async function linesOf(request) {
   return async () => JSON.parse((await iterator.next()).value ?? "null");
 }
 
-test("JSON objects are split correctly at any chunk boundary", () => {
+test("JSON objects are split correctly at any chunk boundary", async () => {
   const text = fc.string({ unit: fc.constantFrom('"', "\\", "{", "}", "ä", " ") });
   const object = fc.dictionary(text, fc.oneof(text, fc.array(fc.dictionary(text, text))));
   const property = fc.property(fc.array(object), fc.integer({ min: 1, max: 9 }), (all, size) => {
@@ -44,7 +44,7 @@ test("JSON objects are split correctly at any chunk boundary", () => {
     splitter.end();
     expect(found.map((each) => Buffer.from(each).toString())).toEqual(texts);
   });
-  fc.assert(property, { seed: 1, numRuns: 25 });
+  await fc.assert(property, { seed: 1, numRuns: 25 });
 });
 
 test("a stream accepts requests after its first response, and fails on invalid input", async () => {

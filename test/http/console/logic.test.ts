@@ -30,8 +30,8 @@ const draftOf = (value: string) =>
   drafts.draftOf({ key: "k", value, revision: 3, expiresAt: null });
 
 describe("console URLs", () => {
-  test("round-trip any key through a browser's URL parser", () => {
-    fc.assert(
+  test("round-trip any key through a browser's URL parser", async () => {
+    await fc.assert(
       fc.property(anyBytes, (key) => {
         const { hash } = new URL(`http://n1/ui${keysHash({ key, revision: 7 })}`);
         expect(parseRoute(hash)).toMatchObject({ tab: "keys", key, prefix: null, revision: 7 });
@@ -59,8 +59,8 @@ describe("console URLs", () => {
 });
 
 describe("key and value bytes", () => {
-  test("round-trip through escaping", () => {
-    fc.assert(fc.property(anyBytes, (bytes) => unescapeBytes(escapeBytes(bytes)) === bytes));
+  test("round-trip through escaping", async () => {
+    await fc.assert(fc.property(anyBytes, (bytes) => unescapeBytes(escapeBytes(bytes)) === bytes));
   });
 
   test.each([
@@ -81,8 +81,8 @@ describe("key and value bytes", () => {
 });
 
 describe("a value in the editor", () => {
-  test("saves the same bytes if it is untouched, also after a change of format", () => {
-    fc.assert(
+  test("saves the same bytes if it is untouched, also after a change of format", async () => {
+    await fc.assert(
       fc.property(anyBytes, (value) => {
         const draft = draftOf(value);
         const hex = { ...draft, ...drafts.convertFormat(draft, "hex") };
@@ -166,9 +166,9 @@ describe("a transaction", () => {
 });
 
 describe("a prefix quota", () => {
-  test("with each_child is shown on exactly the sub-prefixes that it limits", () => {
+  test("with each_child is shown on exactly the sub-prefixes that it limits", async () => {
     const name = fc.string({ unit: fc.constantFrom("a", "/"), maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(name, name, (prefix, rest) => {
         const child = childOf(prefix + rest, prefix.length);
         const quotas = [{ prefix, each_child: true, max_bytes: 10, max_keys: null }];

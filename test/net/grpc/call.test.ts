@@ -54,10 +54,10 @@ function fieldsIn(frames: readonly ReadFrame[]): Record<string, string> {
   return Object.fromEntries(fields?.map(({ name, value }) => [name, value]) ?? []);
 }
 
-test("messages are reassembled across any frame boundaries", () => {
+test("messages are reassembled across any frame boundaries", async () => {
   const sizes = fc.array(fc.constantFrom(0, 1, 300, 20_000), { maxLength: 5 });
   const cuts = fc.array(fc.constantFrom(1, 4, 7, 16_384), { minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(sizes, cuts, (sizes, cuts) => {
       const { wire, call } = begin();
       const messages = sizes.map((size, at) => Buffer.alloc(size, `message ${at}`));

@@ -51,11 +51,11 @@ test.each([
   expect(() => decode(new HpackDecoder(1_000), hex)).toThrow(error);
 });
 
-test("encoded fields round-trip", () => {
+test("encoded fields round-trip", async () => {
   const unit = fc.integer({ min: 0, max: 255 }).map((code) => String.fromCharCode(code));
   const value = fc.oneof(fc.constantFrom("", "200"), fc.string({ unit, size: "large" }));
   const field = fc.tuple(fc.constantFrom(":status", "etag", "www-authenticate", "x-y"), value);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(field), (fields) => {
       const decoded = new HpackDecoder(1e6).decode(encodeFields(fields));
       expect(decoded?.map(({ name, value }) => [name, value])).toEqual(fields);

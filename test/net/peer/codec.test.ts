@@ -20,8 +20,8 @@ const APPEND = 4;
 const COMMIT = 9;
 
 describe("round trip", () => {
-  test.each(Object.entries(byType))("%s", (_type, arbitrary) => {
-    fc.assert(
+  test.each(Object.entries(byType))("%s", async (_type, arbitrary) => {
+    await fc.assert(
       fc.property(arbitrary, (m) => {
         expect(decode(encodeMessages([m]))).toStrictEqual([m]);
       }),
@@ -29,16 +29,16 @@ describe("round trip", () => {
     );
   });
 
-  test("a batch keeps its order", () => {
-    fc.assert(
+  test("a batch keeps its order", async () => {
+    await fc.assert(
       fc.property(fc.array(message, { maxLength: 20 }), (messages) => {
         expect(decode(encodeMessages(messages))).toStrictEqual(messages);
       }),
     );
   });
 
-  test("the encoded size never exceeds messageBytes", () => {
-    fc.assert(
+  test("the encoded size never exceeds messageBytes", async () => {
+    await fc.assert(
       fc.property(fc.array(message, { maxLength: 20 }), (messages) => {
         const bound = messages.reduce((sum, m) => sum + messageBytes(m), 16);
         expect(encodeMessages(messages).length).toBeLessThanOrEqual(bound);

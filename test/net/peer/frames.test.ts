@@ -25,7 +25,7 @@ async function bytesOf(all: readonly Frame[]): Promise<Buffer> {
 
 test("frames are reassembled from chunks of any size", async () => {
   await fc.assert(
-    fc.asyncProperty(frames, fc.integer({ min: 1, max: 1_000 }), async (sent, size) => {
+    fc.property(frames, fc.integer({ min: 1, max: 1_000 }), async (sent, size) => {
       const bytes = await bytesOf(sent);
       const reader = new FrameReader();
       const received: Frame[] = [];

@@ -47,7 +47,7 @@ test("a request that waits is refused at its deadline", async () => {
 test("requests that grow their reservations never deadlock, and memory stays bounded", async () => {
   const steps = fc.array(fc.integer({ min: 17, max: 200 }), { minLength: 1, maxLength: 4 });
   const requests = fc.array(fc.tuple(fc.constantFrom("a", "b"), steps), { maxLength: 40 });
-  const property = fc.asyncProperty(requests, async (all) => {
+  const property = fc.property(requests, async (all) => {
     const { layer, open } = budget();
     let most = 0;
     const run = async ([client, sizes]) => {

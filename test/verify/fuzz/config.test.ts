@@ -41,10 +41,10 @@ const file = fc.oneof(
 
 const RUNS = sized(400, 1_600);
 
-test("any configuration is accepted or rejected with an InputError", () => {
+test("any configuration is accepted or rejected with an InputError", async () => {
   let used = 0;
   let refused = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(known(flags), known(flags.map(variableOf)), file, (given, env, from) => {
       try {
         const config = configWith(given, env, from);

@@ -89,7 +89,7 @@ const entries = ["noop", "command", "config"].map((kind, i) =>
     data: kind === "noop" ? new Uint8Array() : configuration,
   }),
 );
-const sample = fc.sample(fc.array(message, { minLength: 1, maxLength: 4 }), {
+const sample = await fc.sample(fc.array(message, { minLength: 1, maxLength: 4 }), {
   seed: CORPUS_SEED,
   numRuns: 300,
 });

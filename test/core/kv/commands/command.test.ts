@@ -63,8 +63,8 @@ const command = commandOf(
   ),
 );
 
-test("commands round-trip through their encoding", () => {
-  fc.assert(
+test("commands round-trip through their encoding", async () => {
+  await fc.assert(
     fc.property(command, (given) => {
       expect(decodeCommand(encodeCommand(given))).toEqual(given);
     }),
@@ -72,8 +72,8 @@ test("commands round-trip through their encoding", () => {
   );
 });
 
-test("random bytes decode or throw MalformedError", () => {
-  fc.assert(
+test("random bytes decode or throw MalformedError", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
       isMalformed(() => decodeCommand(bytes));
     }),
@@ -81,9 +81,9 @@ test("random bytes decode or throw MalformedError", () => {
   );
 });
 
-test("corrupted commands are rejected or decode to valid commands", () => {
+test("corrupted commands are rejected or decode to valid commands", async () => {
   const damage = fc.record({ at: fc.nat(), byte: fc.integer({ min: 0, max: 255 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(command, fc.array(damage, { minLength: 1, maxLength: 3 }), (given, damages) => {
       const bytes = encodeCommand(given);
       for (const { at, byte } of damages) bytes[at % bytes.length] = byte;
@@ -93,8 +93,8 @@ test("corrupted commands are rejected or decode to valid commands", () => {
   );
 });
 
-test("truncated commands and trailing bytes are rejected", () => {
-  fc.assert(
+test("truncated commands and trailing bytes are rejected", async () => {
+  await fc.assert(
     fc.property(command, fc.nat(), (given, cut) => {
       const bytes = encodeCommand(given);
       const length = cut % bytes.length;
@@ -192,7 +192,7 @@ test("a transaction needs command format 4 only if a list has more than 128 item
   for (const each of all) expect(decodeCommand(encodeCommand(each))).toEqual(each);
 });
 
-test("a duplicate write is reported only if both writes can run in the same execution", () => {
+test("a duplicate write is reported only if both writes can run in the same execution", async () => {
   const name = fc.constantFrom(..."abcdefgh".split(""));
   const { whole } = fc.letrec((tie) => {
     const ranges = fc.tuple(name, fc.constantFrom(undefined, null, key("c"), key("f")));
@@ -209,7 +209,7 @@ test("a duplicate write is reported only if both writes can run in the same exec
     run.some(
       (a, at) => a.type === "put" && run.some((b, other) => other !== at && isKeyInRange(a.key, b)),
     );
-  fc.assert(
+  await fc.assert(
     fc.property(
       whole,
       (given) => (validateTxn(given) !== null) === runsOf(given).some(writesTwice),

@@ -100,7 +100,7 @@ test("an import that changes a key twice is refused by validation, not by the de
   expect(decodeCommand(bytes)).toEqual(command);
 });
 
-test("imported history survives both native and etcd snapshots", () => {
+test("imported history survives both native and etcd snapshots", async () => {
   const key = fc.constantFrom("a", "b", "c", "d");
   const revision = fc.integer({ min: 5, max: 40 });
   const change = fc.oneof(
@@ -138,5 +138,5 @@ test("imported history survives both native and etcd snapshots", () => {
     const { revision: last, now } = historyIn(store);
     expect(historyIn(storeFrom(snapshotFrom(store)))).toMatchObject({ revision: last, now });
   });
-  fc.assert(property, { seed: 1, numRuns: 120 });
+  await fc.assert(property, { seed: 1, numRuns: 120 });
 });

@@ -34,11 +34,11 @@ const { txn } = fc.letrec((tie) => {
   return { txn: fc.record({ type: fc.constant("txn"), compares, success: list, failure: list }) };
 });
 
-test("a read-only transaction returns the same result when it bypasses the log", () => {
+test("a read-only transaction returns the same result when it bypasses the log", async () => {
   const store = new KvStore();
   apply(store, put("a", "a"), put("b", "c"), put("a", "b"), put("c", "c"), put("d", "a"));
   apply(store, del("b"), put("d", "e"), compact(3));
-  fc.assert(
+  await fc.assert(
     fc.property(txn, (each) => {
       expect(run(store.readTxn(each, null, 1e9))).toEqual(apply(store, each));
     }),

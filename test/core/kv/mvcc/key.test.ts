@@ -77,8 +77,8 @@ const anyKey = fc.uint8Array({ maxLength: 4 }).map((bytes) => {
   return key(String.fromCharCode(...bytes.map((byte) => (byte % 5 === 0 ? 0xff : byte))));
 });
 
-test("a prefix range contains exactly the keys with that prefix", () => {
-  fc.assert(
+test("a prefix range contains exactly the keys with that prefix", async () => {
+  await fc.assert(
     fc.property(anyKey, anyKey, (prefix, other) => {
       const end = prefixEnd(prefix);
       const isInside = other >= prefix && (end === null || other < end);
@@ -88,8 +88,8 @@ test("a prefix range contains exactly the keys with that prefix", () => {
   );
 });
 
-test("keyAfter returns the immediate successor", () => {
-  fc.assert(
+test("keyAfter returns the immediate successor", async () => {
+  await fc.assert(
     fc.property(anyKey, anyKey, (one, other) => {
       expect(keyAfter(one) > one).toBe(true);
       expect(other > one && other < keyAfter(one)).toBe(false);

@@ -93,8 +93,8 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.nat({ max: 3 }) },
 );
 
-test("the order of changes in a transaction survives purges and snapshots", () => {
-  fc.assert(
+test("the order of changes in a transaction survives purges and snapshots", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: "max" }), fc.nat({ max: 9 }), (steps, n) => {
       const model = new Model();
       const keyspace = new Keyspace();

@@ -118,8 +118,8 @@ const query = fc
     ...(delimiter !== null && { grouping: { prefixBytes, delimiter: key(delimiter) } }),
   }));
 
-test("pages match a sorted array at every revision, in both directions", () => {
-  fc.assert(
+test("pages match a sorted array at every revision, in both directions", async () => {
+  await fc.assert(
     fc.property(writes, fc.array(query, { minLength: 5, maxLength: 20 }), (made, queries) => {
       const store = new KvStore();
       const past: Past = new Map([[1, []]]);
@@ -137,8 +137,8 @@ test("pages match a sorted array at every revision, in both directions", () => {
   );
 });
 
-test("readKeys returns keys in the requested order, at any revision", () => {
-  fc.assert(
+test("readKeys returns keys in the requested order, at any revision", async () => {
+  await fc.assert(
     fc.property(writes, fc.array(name, { maxLength: 9 }), fc.nat({ max: 9 }), (made, names, n) => {
       const store = new KvStore();
       const past: Past = new Map([[1, []]]);

@@ -229,8 +229,8 @@ const step = fc.record({
   isToEnd: fc.nat({ max: 9 }).map((roll) => roll === 0),
 });
 
-test("the tree matches a sorted map after cuts and clones", () => {
-  fc.assert(
+test("the tree matches a sorted map after cuts and clones", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30, size: "max" }), fc.string(), (steps, seed) => {
       const random = new Prng(seed);
       const pair = new Pair();

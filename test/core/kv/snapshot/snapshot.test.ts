@@ -247,8 +247,8 @@ describe("invalid snapshots", () => {
     expect(feedAll([...chunks, new Uint8Array()])).toBe(true);
   });
 
-  test("swapped base chunks, or chunks of different kinds, are rejected", () => {
-    fc.assert(
+  test("swapped base chunks, or chunks of different kinds, are rejected", async () => {
+    await fc.assert(
       fc.property(some, some, (one, other) => {
         const swapped = [...chunks];
         [swapped[one], swapped[other]] = [swapped[other] as Uint8Array, swapped[one] as Uint8Array];
@@ -263,8 +263,8 @@ describe("invalid snapshots", () => {
 
   const damage = fc.record({ chunk: some, at: fc.nat(), byte: fc.nat({ max: 255 }) });
 
-  test("corrupted bytes cause no error other than MalformedError", () => {
-    fc.assert(
+  test("corrupted bytes cause no error other than MalformedError", async () => {
+    await fc.assert(
       fc.property(fc.array(damage, { minLength: 1, maxLength: 3 }), fc.boolean(), (all, isNear) => {
         const damaged = [...chunks];
         for (const { chunk, at, byte } of all) {
@@ -286,9 +286,9 @@ describe("invalid snapshots", () => {
       return new Uint8Array([kind, ...rest]);
     });
 
-  test("random chunks cause no error other than MalformedError", () => {
+  test("random chunks cause no error other than MalformedError", async () => {
     const any = fc.constantFrom(0, BASES, CHANGES, LEASES, REPLIES, PART, 8).chain(chunkOf);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(any, { maxLength: 4 }), (made) => {
         feedAll([header, ...made, end]);
       }),

@@ -223,7 +223,7 @@ test("--force-new-cluster applies only to a directory with data", () => {
   expect(forces(temporaryFolder()).forcesNewCluster).toBe(false);
 });
 
-test("random flags and values are accepted or raise InputError, and never crash", () => {
+test("random flags and values are accepted or raise InputError, and never crash", async () => {
   const values = [
     "",
     "0",
@@ -249,7 +249,7 @@ test("random flags and values are accepted or raise InputError, and never crash"
       if (!(error instanceof InputError)) throw error;
     }
   });
-  fc.assert(property, { numRuns: 500, seed: 1 });
+  await fc.assert(property, { numRuns: 500, seed: 1 });
   expect(used).toBeGreaterThan(100);
 });
 
