@@ -109,6 +109,7 @@ export async function openNode(
     leaders,
     calls: transport.calls,
     ...sharedWithService(context),
+    readsTimes: (id) => id === self.id || transport.readsTimes(id),
     scrubStatus: () => opened.scrub.counters(),
     ...serviceOptions(config, { self, peers, transport, opened }, context),
     warn: (line) => log.warn(line),

@@ -59,7 +59,7 @@ export function startCompaction(deps: CompactionDeps, jobs: Jobs): void {
 
 /**
  * Neither clock runs ahead of real time, so the higher age applies. Cluster time loses the idle
- * time before each election, and this node's samples begin at its start.
+ * time before a restart of a majority, and this node's samples begin at its start.
  */
 function agesAt(now: Millis, timeline: Timeline, { node, store }: CompactionDeps): Ages {
   const clusterTime = node.clusterTime();

@@ -28,7 +28,7 @@ import { ReadProbe } from "./cluster/read-probe.ts";
 import { forwardCalls, readIndexCalls } from "./cluster/leader-calls.ts";
 import { LeaderLoss } from "./cluster/leader-loss.ts";
 import type { Leadership, LeaderWatch } from "./cluster/leader-watch.ts";
-import { Renewals, startExpiry } from "./leases.ts";
+import { type ExpiryDeps, Renewals, startExpiry } from "./leases.ts";
 import type { ServiceLimits } from "./limits.ts";
 import { ClientRequestStats } from "./cluster/client-request-stats.ts";
 import { Locks } from "./locks/locks.ts";
@@ -80,6 +80,7 @@ export interface KvServiceDeps extends Addresses {
   readonly signedTokens: SignedTokens | null;
   /** Returns the newest format that a member can read, or null if it has never responded. */
   readonly formatOf: (id: NodeId) => number | null;
+  readonly readsTimes: ExpiryDeps["readsTimes"];
   /** The ids to store with the first command, if this node leads a new cluster. */
   readonly clusterIds?: ClusterIds;
   /** Returns the wall-clock time in Unix milliseconds. If omitted, revisions have no times. */

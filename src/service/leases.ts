@@ -6,7 +6,7 @@ import type { Lease } from "../core/kv/leases.ts";
 import type { KvStore } from "../core/kv/store.ts";
 import type { LeaseId } from "../core/kv/mvcc/version.ts";
 import type { RaftNode } from "../core/driver/node.ts";
-import type { Term } from "../core/raft/types.ts";
+import type { NodeId, Term } from "../core/raft/types.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { Jobs } from "../lib/jobs.nodejs.ts";
 import { ServiceError } from "../net/request/errors.ts";
@@ -77,9 +77,14 @@ export class Renewals {
 }
 
 export interface ExpiryDeps {
-  readonly node: Pick<RaftNode<unknown>, "submit" | "whenApplied" | "clusterTime">;
+  readonly node: Pick<
+    RaftNode<unknown>,
+    "submit" | "whenApplied" | "clusterTime" | "currentMembers"
+  >;
   readonly store: KvStore;
   readonly leaders: LeaderWatch;
+  /** Whether a member is known to read cluster time in heartbeats. */
+  readonly readsTimes: (id: NodeId) => boolean;
 }
 
 /** The interval between expiry checks, while an entry is due within `LOOKAHEAD_MS`. */
@@ -89,17 +94,16 @@ const IDLE_POLL_INTERVAL_MS = 500;
 /** The limit on keys that one entry expires, because an entry is applied in one step. */
 export const EXPIRED_KEYS_MAX = 1_000;
 /**
- * While leases exist, the leader writes cluster time to the log at least this often. The next
- * leader resumes from the last logged time, so a failover extends leases by the unlogged part.
+ * While leases or tokens exist, the leader logs cluster time at least this often. Heartbeats carry
+ * it in between, so only a restart of a majority loses the unlogged part.
  */
-const TICK_MS = 500;
-/**
- * How often cluster time is logged while there are tokens but no leases. Tokens live much longer.
- */
-const TOKEN_TICK_MS = 60_000;
+const TICK_MS = 60_000;
+/** The interval while there are leases, and a member may get cluster time only from the log. */
+const MIXED_TICK_MS = 500;
 
 /** Expires leases and tokens while this node is the leader. */
-export function startExpiry({ node, store, leaders }: ExpiryDeps, jobs: Jobs): void {
+export function startExpiry(deps: ExpiryDeps, jobs: Jobs): void {
+  const { node, store, leaders } = deps;
   let pendingTerm: Term | null = null;
   // One entry at a time: on a slow disk, every check would otherwise propose it again.
   const propose = (command: PlainCommand): void => {
@@ -112,7 +116,7 @@ export function startExpiry({ node, store, leaders }: ExpiryDeps, jobs: Jobs): v
   const intervalMs = (): number => {
     if (leaders.leader !== leaders.self) return IDLE_POLL_INTERVAL_MS;
     const soon = node.clusterTime() + LOOKAHEAD_MS;
-    const isDue = store.leases.due(soon, 1).length > 0 || soon >= nextTick(store);
+    const isDue = store.leases.due(soon, 1).length > 0 || soon >= nextTick(deps);
     return isDue ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS;
   };
   const poll = () => {
@@ -123,20 +127,24 @@ export function startExpiry({ node, store, leaders }: ExpiryDeps, jobs: Jobs): v
     const ids = isFrozen ? [] : store.leases.due(clusterTime, EXPIRED_KEYS_MAX);
     // If this entry is lost, the next check proposes it again. Expiring twice is harmless.
     if (ids.length > 0) propose({ type: "expire", ids });
-    else if (clusterTime >= nextTick(store)) propose({ type: "clock" });
+    else if (clusterTime >= nextTick(deps)) propose({ type: "clock" });
   };
   jobs.every("lease expiry", intervalMs, () => store.guard.contained("lease expiry", poll));
 }
 
 /**
- * When the next `clock` entry is due. Followers see a token expire only through logged cluster
- * time.
+ * When the next `clock` entry is due. The store sees a token or an alarm end only through logged
+ * cluster time.
  */
-function nextTick({ clusterTime, leases, users, alarms, quota }: KvStore): number {
-  if (leases.size > 0) return clusterTime + TICK_MS;
+function nextTick({ node, store, readsTimes }: ExpiryDeps): number {
+  const { clusterTime, leases, users, alarms, quota } = store;
+  const { members } = node.currentMembers().configuration;
+  if (leases.size > 0 && !members.every(({ id }) => readsTimes(id)))
+    return clusterTime + MIXED_TICK_MS;
   const alarm = alarms.find(({ kind }) => kind === "refused");
   const alarmEnd = alarm === undefined ? 0 : minAlarmEnd(alarm, quota);
   const latest = alarmEnd > clusterTime ? alarmEnd : Number.POSITIVE_INFINITY;
   const end = users.tokens.nextExpiry(clusterTime);
-  return end === null ? latest : Math.min(latest, end, clusterTime + TOKEN_TICK_MS);
+  if (end === null && leases.size === 0) return latest;
+  return Math.min(latest, end ?? latest, clusterTime + TICK_MS);
 }

@@ -225,6 +225,7 @@ export class Lab {
     const calls = this.#callsOf(id);
     const service = new KvService({
       capacity: () => this.#options.capacityOf?.(id) ?? NO_QUOTA,
+      readsTimes: () => true,
       formatOf: () => this.#format,
       node,
       store,

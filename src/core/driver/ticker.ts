@@ -62,15 +62,16 @@ export class Ticker {
   step(now: Millis): void {
     const { raft, runtime } = this.#deps;
     const { heardLeaderAt, role, options } = raft.core;
-    const hearsLeader = heardLeaderAt === now;
+    const hearsLeader = role.kind === "follower" && heardLeaderAt === now;
+    const isRecent = this.#isTimerExtended && now - this.#tickedAt < options.tickMs / 2;
     const isRegular =
       this.#isDue ||
-      (hearsLeader && now - this.#tickedAt > options.tickMs / 2) ||
+      (hearsLeader && !isRecent) ||
       (this.#isTimerExtended && role.kind !== "follower");
     if (isRegular || this.#isExtraDue) raft.step({ type: "tick" }, now);
     this.#isExtraDue = false;
     if (!isRegular || this.#onTick === null) return;
-    this.#setTimer(hearsLeader && role.kind === "follower");
+    this.#setTimer(hearsLeader);
     runtime.defer(this.#onTick);
   }
 

@@ -30,7 +30,7 @@ function startPreVote(core: Core): void {
   const votes = new Map([[core.id, true]]);
   core.role = { kind: "precandidate", round: core.round, votes };
   const { lastIndex, lastTerm } = core.log;
-  for (const peer of otherVoters(core)) {
+  for (const peer of core.otherVoters) {
     core.send(peer, { type: "preVote", round: core.round, lastIndex, lastTerm });
   }
   countPreVotes(core, votes);
@@ -47,6 +47,7 @@ export function onPreVoteResponse(core: Core, m: MessageOf<"preVoteResponse">): 
 export function onVoteResponse(core: Core, m: MessageOf<"voteResponse">): void {
   if (core.role.kind !== "candidate" || !isVoter(core.configuration, m.from)) return;
   core.role.votes.set(m.from, m.granted);
+  core.times.note(core.log.lastTerm, m.time, core.log);
   countVotes(core, core.role);
 }
 
@@ -77,7 +78,7 @@ export function campaign(core: Core, isTransfer: boolean): void {
 function requestVotes(core: Core, isTransfer: boolean): void {
   core.resetElectionTimer();
   const { lastIndex, lastTerm } = core.log;
-  for (const peer of otherVoters(core)) {
+  for (const peer of core.otherVoters) {
     core.sendAfterPersist(peer, { type: "vote", lastIndex, lastTerm, isTransfer });
   }
 }
@@ -86,9 +87,4 @@ function countVotes(core: Core, role: Candidate): void {
   const result = tally(core.configuration, role.votes);
   if (result === "won" && core.termIsDurable) becomeLeader(core);
   else if (result === "lost") core.becomeFollower(core.term);
-}
-
-function otherVoters(core: Core): readonly NodeId[] {
-  const { voters, outgoing } = core.configuration;
-  return [...new Set([...voters, ...outgoing])].filter((id) => id !== core.id).sort();
 }

@@ -5,6 +5,7 @@
  * these files imports only those listed before it, and raft.ts dispatches inputs to them.
  */
 import { assert } from "../../lib/assert.ts";
+import { AnnouncedTimes } from "./announced-times.ts";
 import { CommitTimer } from "./commit-timer.ts";
 import { ConfigurationHistory } from "./configuration-history.ts";
 import { type Entry, type EntryKind, makeEntry } from "./entry.ts";
@@ -64,6 +65,7 @@ export class Core {
   readonly log: RaftLog;
   readonly configurations: ConfigurationHistory;
   readonly reads = new ReadQueue();
+  readonly times = new AnnouncedTimes();
   readonly commitTimer: CommitTimer;
   now: Millis;
   term: Term;
@@ -168,6 +170,11 @@ export class Core {
     return this.configurations.current;
   }
 
+  get otherVoters(): readonly NodeId[] {
+    const { voters, outgoing } = this.configuration;
+    return [...new Set([...voters, ...outgoing])].filter((id) => id !== this.id).sort();
+  }
+
   get leader(): NodeId | null {
     if (this.role.kind === "leader") return this.id;
     return this.role.kind === "follower" ? this.role.leader : null;
@@ -202,10 +209,11 @@ export class Core {
     return epoch <= (snapshot?.index ?? 0) || configurations.includesMember({ id, epoch });
   }
 
-  /** On a leader, the timestamp for a new entry (monotonic). Otherwise, the last entry's time. */
+  /** On a leader, the timestamp for a new entry (monotonic). Otherwise, the newest known time. */
   clusterTime(): ClusterTime {
-    const { role, log, now } = this;
-    if (role.kind !== "leader") return log.lastTime;
+    const { role, log, now, times, term } = this;
+    if (role.kind !== "leader")
+      return Math.max(times.after(log), times.of(term) ?? 0) as ClusterTime;
     const time = role.timeAtStart + Math.floor(now - role.startedAt);
     return Math.max(time, log.lastTime) as ClusterTime;
   }

@@ -55,6 +55,7 @@ export function onAppend(core: Core, m: MessageOf<"append">): void {
 
 export function onHeartbeat(core: Core, m: MessageOf<"heartbeat">): void {
   if (!follow(core, m.from)) return;
+  core.times.note(m.term, m.time, core.log);
   learnCommit(core, m.commit);
   if (core.isRolledBack) return;
   const { recovering } = core;
@@ -182,7 +183,8 @@ export function onVote(core: Core, m: MessageOf<"vote">): void {
   }
   if (core.vote === null) core.setHardState(core.term, m.from);
   core.resetElectionTimer();
-  core.sendAfterPersist(m.from, { type: "voteResponse", granted: true });
+  const time = core.times.of(m.lastTerm);
+  core.sendAfterPersist(m.from, { type: "voteResponse", granted: true, time });
 }
 
 /**

@@ -10,7 +10,7 @@ import { hasCommittedInTerm, onMembersTick, advanceReconfiguration } from "./rec
 import type { Leader } from "./role.ts";
 import { onTransferTick, stepDown, advanceTransfer, transferFromSlowDisk } from "./transfer.ts";
 import type { Millis } from "../../lib/clock.ts";
-import { asIndex, type ClusterTime, type Index, type NodeId, type Position } from "./types.ts";
+import { asIndex, type Index, type NodeId, type Position } from "./types.ts";
 
 const NO_DATA = new Uint8Array(0);
 /** How long a commit notification is delayed, so that an append can carry it instead. */
@@ -33,7 +33,7 @@ export function becomeLeader(core: Core): void {
     kind: "leader",
     progress,
     startedAt: core.now,
-    timeAtStart: core.log.lastTime as ClusterTime,
+    timeAtStart: core.times.after(core.log),
     heartbeatAt: core.now,
     hedgeAt: null,
     transfer: null,
@@ -90,6 +90,8 @@ export function onLeaderTick(core: Core, leader: Leader, stalledMs: number): voi
   }
   // Clients could not renew their leases during the pause, so cluster time does not include it.
   leader.startedAt = Math.min(leader.startedAt + stalledMs, core.now) as Millis;
+  // Heartbeats carry the time of the last tick, because a later one may still include a pause.
+  core.times.note(core.term, core.clusterTime(), core.log);
   if (core.diskHangsAt(core.now)) return stepDown(core, leader);
   // Without a quorum this leader can neither commit nor read (CheckQuorum, §6.2 of the thesis).
   const silence = core.now - lastQuorumContact(core, leader, core.now);
@@ -386,7 +388,8 @@ function broadcastHeartbeat(core: Core, leader: Leader): void {
 
 function sendHeartbeat(core: Core, peer: NodeId, progress: Progress): void {
   const commit = commitFor(core, progress);
-  core.send(peer, { type: "heartbeat", commit, readSeq: core.reads.seq });
+  const time = core.times.of(core.term);
+  core.send(peer, { type: "heartbeat", commit, readSeq: core.reads.seq, time });
 }
 
 /** Commits the highest entry that is durable on a quorum, if it is of this term (§5.3, §5.4.2). */

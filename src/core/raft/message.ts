@@ -2,7 +2,7 @@
 import type { Millis } from "../../lib/clock.ts";
 import type { Entry } from "./entry.ts";
 import type { ConfirmedRead } from "./read-index.ts";
-import type { HardState, Index, NodeId, SnapshotMeta, Term } from "./types.ts";
+import type { ClusterTime, HardState, Index, NodeId, SnapshotMeta, Term } from "./types.ts";
 
 /**
  * A message between two nodes. The network may lose, repeat, delay or reorder it. `term` is the
@@ -16,6 +16,11 @@ export type Message = {
 } & MessageBody;
 
 export type MessageOf<T extends Message["type"]> = Extract<Message, { type: T }>;
+
+/** See announced-times.ts. Releases before 0.7.0 neither send nor get the time. */
+interface Timed {
+  readonly time?: ClusterTime | undefined;
+}
 
 export type MessageBody =
   /** A trial RequestVote for `term + 1`, without effect on the receiver (§9.6 of the thesis). */
@@ -34,8 +39,8 @@ export type MessageBody =
       readonly lastTerm: Term;
       readonly isTransfer: boolean;
     }
-  /** The result of RequestVote. */
-  | { readonly type: "voteResponse"; readonly granted: boolean }
+  /** The result of RequestVote, with the time that was announced in the request's `lastTerm`. */
+  | ({ readonly type: "voteResponse"; readonly granted: boolean } & Timed)
   /** AppendEntries. */
   | {
       readonly type: "append";
@@ -67,7 +72,7 @@ export type MessageBody =
       readonly hintTerm: Term;
     }
   /** An empty AppendEntries. Its response confirms the read round `readSeq` (read-index.ts). */
-  | { readonly type: "heartbeat"; readonly commit: Index; readonly readSeq: number }
+  | ({ readonly type: "heartbeat"; readonly commit: Index; readonly readSeq: number } & Timed)
   | { readonly type: "heartbeatResponse"; readonly readSeq: number }
   /** The response of a recovering node to a heartbeat (recovering.ts). */
   | { readonly type: "recoveryRequest"; readonly incarnation: string }

@@ -17,6 +17,7 @@ const MS_AHEAD_MAX = 2 ** 40;
 /** Returns why a message is implausible, or null if it is plausible. */
 export function implausibleReason(core: Core, m: Message): string | null {
   if (m.term > core.baseline.term + TERMS_AHEAD_MAX) return "a term that is too far ahead";
+  if ("time" in m && m.time !== undefined && isTimeTooHigh(core, m.time)) return TIME_TOO_HIGH;
   switch (m.type) {
     case "append":
       if (m.prevTerm > m.term) return "an entry of a later term than its leader's";

@@ -4,7 +4,6 @@
  * them all. So a follower polls them with a pre-vote, and then asks the leader for a transfer.
  */
 import type { Core } from "./core.ts";
-import { isVoter } from "./membership.ts";
 import type { MessageOf } from "./message.ts";
 import { tally } from "./quorum.ts";
 import type { Follower, Leader } from "./role.ts";
@@ -29,8 +28,7 @@ export function pollIfStalled(core: Core, role: Follower): void {
   if (role.poll !== undefined && core.now - role.poll.at < core.timeoutMs()) return;
   core.round += 1;
   role.poll = { at: core.now, votes: new Map([[core.id, true]]) };
-  for (const { id } of core.configuration.members) {
-    if (id === core.id || id === role.leader || !isVoter(core.configuration, id)) continue;
+  for (const id of core.otherVoters.filter((voter) => voter !== role.leader)) {
     core.send(id, { type: "preVote", round: core.round, lastIndex, lastTerm });
   }
 }

@@ -24,6 +24,10 @@ export interface Envelope {
 /** Excludes `snapshot`, which the receiving node creates locally when a transfer completes. */
 type WireMessage = Exclude<Message, { readonly type: "snapshot" }>;
 
+type Body<Type extends Message["type"]> = Omit<MessageOf<Type>, "type" | keyof Envelope>;
+type BodyCodec<Type extends Message["type"]> = wire.WireCodec<Body<Type>>;
+
+const time = wire.optionalLast(uint);
 const entry = mapped(wire.sharedBytes, ({ bytes }: Entry) => bytes, decodeEntryCopy);
 const entries = wire.list(entry, Number.POSITIVE_INFINITY);
 const append = fields({ term, prevIndex: index, prevTerm: term, commit: index, entries });
@@ -33,11 +37,11 @@ const message = wire.variants({
   preVote: fields({ term, round: uint, lastIndex: index, lastTerm: term }),
   preVoteResponse: fields({ term, round: uint, granted: bool }),
   vote: fields({ term, lastIndex: index, lastTerm: term, isTransfer: bool }),
-  voteResponse: fields({ term, granted: bool }),
+  voteResponse: fields({ term, granted: bool, time }) as BodyCodec<"voteResponse">,
   append: checked(append, isLog, "entries are not a log"),
-  appended: appended as wire.WireCodec<Omit<MessageOf<"appended">, "type" | keyof Envelope>>,
+  appended: appended as BodyCodec<"appended">,
   appendRejected: fields({ term, prevIndex: index, hint: index, hintTerm: term }),
-  heartbeat: fields({ term, commit: index, readSeq: uint }),
+  heartbeat: fields({ term, commit: index, readSeq: uint, time }) as BodyCodec<"heartbeat">,
   heartbeatResponse: fields({ term, readSeq: uint }),
   commit: fields({ term, commit: index }),
   higherTerm: fields({ term }),
@@ -48,7 +52,7 @@ const message = wire.variants({
 const messages = wire.checksummed(wire.list(wire.tuple(message), MESSAGES_COUNT_MAX));
 
 /** Valid entries have consecutive indexes, and terms that never decrease or exceed the leader's. */
-function isLog(sent: Omit<MessageOf<"append">, "type" | keyof Envelope>): boolean {
+function isLog(sent: Body<"append">): boolean {
   let before = { index: sent.prevIndex, term: sent.prevTerm };
   for (const next of sent.entries) {
     const follows = next.index === before.index + 1 && next.term >= before.term;

@@ -166,6 +166,10 @@ export class HttpTransport {
     return this.#peers.get(peer)?.link.format ?? null;
   }
 
+  readsTimes(peer: NodeId): boolean {
+    return this.#peers.get(peer)?.link.readsTimes ?? false;
+  }
+
   stats(): ReadonlyMap<NodeId, PeerStats> {
     return new Map(
       [...this.#peers].map(([id, { messages, link }]) => {

@@ -68,7 +68,7 @@ export class MessageSender {
     if (this.#isClosed) return;
     for (const message of messages) this.#outbox.push(message);
     if (this.#isDraining || this.#outbox.length === 0) return;
-    const full = this.#options.link.openStream?.send(this.#takeBatch()) ?? null;
+    const full = this.#options.link.openStream?.send(this.#encode(this.#takeBatch())) ?? null;
     if (full === null && this.#outbox.length === 0) return;
     this.#isDraining = true;
     // `#drain` rejects only on a bug, and the unhandled rejection then exits the process.
@@ -102,11 +102,17 @@ export class MessageSender {
     await this.#options.link.disconnect(this.#connection);
   }
 
-  #takeBatch(): Uint8Array {
+  #takeBatch(): readonly Message[] {
     const batch = this.#outbox.take(this.#options.batchBytesMax);
-    const body = encodeMessages(batch);
     this.#batches += 1;
     this.#messages += batch.length;
+    return batch;
+  }
+
+  /** Call it only once the connection is open: the peer may have restarted with another release. */
+  #encode(batch: readonly Message[]): Uint8Array {
+    const { readsTimes } = this.#options.link;
+    const body = encodeMessages(readsTimes ? batch : batch.map((m) => ({ ...m, time: undefined })));
     this.#bytes += body.length;
     return body;
   }
@@ -114,8 +120,8 @@ export class MessageSender {
   async #drain(): Promise<void> {
     const { signal } = this.#closing;
     while (!signal.aborted && this.#outbox.length > 0) {
-      const body = this.#takeBatch();
-      while (!(await this.#sendBatch(body)) && !signal.aborted) await this.#backoff.wait(signal);
+      const batch = this.#takeBatch();
+      while (!(await this.#sendBatch(batch)) && !signal.aborted) await this.#backoff.wait(signal);
     }
     this.#isDraining = false;
   }
@@ -125,9 +131,9 @@ export class MessageSender {
    * is still recording this node's incarnation, so that an election right after startup can
    * succeed. After any other failure the batch is dropped, and Raft resends what is needed.
    */
-  async #sendBatch(body: Uint8Array): Promise<boolean> {
+  async #sendBatch(batch: readonly Message[]): Promise<boolean> {
     try {
-      await this.#deliver(body);
+      await this.#deliver(batch);
       this.#backoff.reset();
       return true;
     } catch (error) {
@@ -139,12 +145,13 @@ export class MessageSender {
     }
   }
 
-  async #deliver(body: Uint8Array): Promise<void> {
+  async #deliver(batch: readonly Message[]): Promise<void> {
     const { link, timeoutMs } = this.#options;
     const onLost = () => this.#onLost();
     const stream = this.#lacksStreams
       ? null
       : await link.stream(this.#connection, { timeoutMs, onLost });
+    const body = this.#encode(batch);
     if (stream !== null) return stream.send(body) ?? undefined;
     this.#lacksStreams = true;
     const requestTimeoutMs = transferTimeoutMs(timeoutMs, body.length);

@@ -24,6 +24,7 @@ import {
   STREAM_PATH,
   STREAM_PROTOCOL,
   STREAMED_CALL_BYTES_MAX,
+  TIMES_HEADER,
 } from "./protocol.ts";
 
 /** A request to a peer has failed. */
@@ -95,6 +96,8 @@ export class PeerLink {
   readonly url: string;
   /** How long the peer takes to read what was sent, and to respond. */
   readonly roundTrips = new Histogram(ROUND_TRIP_FIRST_BUCKET_MS);
+  /** Whether the peer sent TIMES_HEADER for the latest stream. */
+  readsTimes = false;
   readonly #options: PeerLinkOptions;
   readonly #connections = new Set<Dispatcher>();
   #stream: PeerStream | null = null;
@@ -171,9 +174,10 @@ export class PeerLink {
     if (this.openStream !== null) return this.openStream;
     const { incarnation, since } = this.#options.self;
     this.#stream?.close();
-    const { socket } = await this.#send(STREAM_PATH, (headers) =>
+    const { socket, headers: granted } = await this.#send(STREAM_PATH, (headers) =>
       upgrade(connection, { path: STREAM_PATH, headers, protocol: STREAM_PROTOCOL, timeoutMs }),
     );
+    this.readsTimes = TIMES_HEADER in granted;
     if (socket === null) return null;
     this.#stream = new PeerStream({ socket, timeoutMs, roundTrips: this.roundTrips, onLost });
     this.#streamIdentity = { incarnation, since };

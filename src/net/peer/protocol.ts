@@ -10,6 +10,12 @@ export const STREAM_PATH = "/raft/v1/stream";
 /** What a connection to STREAM_PATH is upgraded to. Version 0.1 has no streams. */
 export const STREAM_PROTOCOL = "quorate-frames";
 
+/**
+ * A node sends this header when it accepts a stream, if it reads cluster time in Raft messages.
+ * Unlike a new command format, that stores nothing, so a member can still be downgraded.
+ */
+export const TIMES_HEADER = "quorate-times";
+
 /** The frame kind for Raft messages. peer-calls.ts defines the kinds for calls. */
 export const MESSAGES_FRAME = 0;
 /** The frame kind that only requests an empty response. */

@@ -202,7 +202,7 @@ export class Acquisition {
     return own.modRevision === this.#revision && this.#isUnused;
   }
 
-  /** An upper bound on the key's remaining TTL: cluster time may be ahead of the last entry. */
+  /** An upper bound on the key's remaining TTL. It is close, because a claim follows an entry. */
   #leftMs(own: KeyValue): number {
     const { leases, store } = this.#deps;
     const lease = leases.of(own);

@@ -45,6 +45,7 @@ export function heartbeatOf(commit: number, readSeq: number, term = 7): Message 
     type: "heartbeat",
     commit: commit as Index,
     readSeq,
+    time: undefined,
   };
 }
 
@@ -56,6 +57,7 @@ const number = fc.oneof(
 );
 const index = number as fc.Arbitrary<Index>;
 const term = number as fc.Arbitrary<Term>;
+const time = fc.option(number, { nil: undefined });
 const who = { from: fc.constant(n1), to: fc.constant(n2), term };
 const data = fc.uint8Array({ maxLength: 300 });
 
@@ -88,11 +90,11 @@ export const byType: Record<Exclude<Message["type"], "snapshot">, fc.Arbitrary<M
   preVote: of("preVote", { round: number, lastIndex: index, lastTerm: term }),
   preVoteResponse: of("preVoteResponse", { round: number, granted: fc.boolean() }),
   vote: of("vote", { lastIndex: index, lastTerm: term, isTransfer: fc.boolean() }),
-  voteResponse: of("voteResponse", { granted: fc.boolean() }),
+  voteResponse: of("voteResponse", { granted: fc.boolean(), time }),
   append,
   appended: of("appended", { matchIndex: index, hasWatchers: fc.constantFrom(true, undefined) }),
   appendRejected: of("appendRejected", { prevIndex: index, hint: index, hintTerm: term }),
-  heartbeat: of("heartbeat", { commit: index, readSeq: number }),
+  heartbeat: of("heartbeat", { commit: index, readSeq: number, time }),
   heartbeatResponse: of("heartbeatResponse", { readSeq: number }),
   commit: of("commit", { commit: index }),
   higherTerm: of("higherTerm", {}),

@@ -1,5 +1,6 @@
 /** Raft messages to real servers: ordering, batching, limits and failures. */
 import { once } from "node:events";
+import { connect } from "node:net";
 import { buildConnector } from "undici";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { Transport } from "../../../src/core/driver/interfaces.ts";
@@ -61,6 +62,32 @@ test("messages sent in one event loop turn form one batch", async () => {
   transport.send(n2, [append(2), heartbeatOf(0, 1)]);
   await until("all messages are received", () => server.received.length === 3);
   expect(transport.stats().get(n2)?.batches).toBe(1);
+});
+
+test("a peer gets cluster time only while its release reads it", async () => {
+  const server = await lab.server();
+  let isOld = false;
+  const proxy = await lab.raw((near) => {
+    const far = connect(server.port, "127.0.0.1").on("error", () => {});
+    near.on("close", () => far.destroy()).pipe(far);
+    far.setEncoding("latin1").on("data", (text: string) => {
+      near.write(isOld ? text.replace("quorate-times: 1\r\n", "") : text, "latin1");
+    });
+  });
+  const { transport } = lab.transport();
+  transport.setPeers(new Map([[n2, proxy.url]]));
+  expect(transport.readsTimes(n2)).toBe(false);
+  for (isOld of [false, true, false]) {
+    for (const socket of proxy.sockets) socket.destroy();
+    await until("the stream is closed", () => !transport.stats().get(n2).isConnected);
+    // The first message opens the stream, and the second finds it open.
+    for (const time of [5, 6]) {
+      transport.send(n2, [{ ...heartbeatOf(0, 1), time }]);
+      await until("the heartbeat arrives", () => server.received.length === 1);
+      expect(server.received.pop().time).toBe(isOld ? undefined : time);
+    }
+    expect(transport.readsTimes(n2)).toBe(!isOld);
+  }
 });
 
 test("requests to a version 0.1 peer are sent one at a time", async () => {

@@ -17,6 +17,7 @@ import { restarts } from "./catalogue/restarts.ts";
 import { restores } from "./catalogue/restores.ts";
 import { rows } from "./catalogue/rows.ts";
 import { capacity } from "./catalogue/capacity.ts";
+import { clusterTime } from "./catalogue/cluster-time.ts";
 import { sessions } from "./catalogue/sessions.ts";
 import { slowDisks } from "./catalogue/slow-disks.ts";
 import { snapshots } from "./catalogue/snapshots.ts";
@@ -45,6 +46,7 @@ export const catalogue: readonly Mutation[] = [
   ...restarts,
   ...clients,
   ...sessions,
+  ...clusterTime,
   ...userRights,
   ...watch,
   ...ranges,

@@ -21,6 +21,7 @@ import { MemberStates } from "./member-states.ts";
 import { SimNetwork } from "./network.ts";
 import { drawOptions, ELECTION_MS, type SwarmOptions } from "./options.ts";
 import { Operators } from "./operators.ts";
+import { TimeChecker } from "./time-checker.ts";
 import { DurabilityChecker } from "./durability-checker.ts";
 import { observeRaft } from "./raft-observer.ts";
 import { RareStates } from "./rare-states.ts";
@@ -106,6 +107,7 @@ export class SimCluster {
   private readonly present: SimNode[] = [];
   private readonly network: SimNetwork;
   private readonly checker: Checker;
+  private readonly times = new TimeChecker();
   private readonly promises: DurabilityChecker;
   private readonly rareStates: RareStates;
   private readonly memberStates: MemberStates;
@@ -216,6 +218,9 @@ export class SimCluster {
   /** Runs all checks after an event that may have changed the node. */
   private checkNode(node: SimNode): void {
     this.checker.check(node);
+    const { role, log } = node.life.raft.core;
+    const rate = Math.max(...this.scenario.options.clockRates);
+    if (role.kind === "leader") this.times.check(log, this.events.now * rate);
     this.promises.afterEvent(node);
     this.restarts.afterEvent(node);
     this.rareStates.observe(node);

@@ -5,90 +5,43 @@
  * - living waiters acquire it in their order of arrival, however long they have waited;
  * - no node reports a holder that has never acquired the lock.
  */
-import { setImmediate as othersHaveRun } from "node:timers/promises";
-import { NO_QUOTA } from "../../../src/core/kv/state.ts";
 import { assert, must } from "../../../src/lib/assert.ts";
-import type { NodeId } from "../../../src/core/raft/types.ts";
-import { type Call, callWithTimeout } from "../../../src/net/request/call.ts";
 import type { Locks } from "../../../src/service/locks/locks.ts";
-import { Prng } from "../../support/prng.ts";
-import { EventQueue } from "./events.ts";
-import { SimNetwork } from "./network.ts";
-import { drawOptions, ELECTION_MS } from "./options.ts";
-import { leaderOf, SimNode } from "./sim-node.ts";
-import { SimServices } from "./sim-service.ts";
+import { ELECTION_MS } from "./options.ts";
+import { ReliableCluster, TIMEOUT_MS } from "./reliable-cluster.ts";
+import { leaderOf, type SimNode } from "./sim-node.ts";
 
 const NAME = "job";
 const WAIT_MS = 60_000;
-const TIMEOUT_MS = 5_000;
 /** The maximum lease TTL of a waiter, regardless of the TTL that it requests. */
 const WAITER_TTL_MAX_MS = 5_000;
-/** A new leader continues from the time of the last entry, and expiry takes a moment. */
+/** A new leader continues from the time of the last heartbeat, and expiry takes a moment. */
 const SLACK_MS = 1_500;
 const POLL_INTERVAL_MS = 100;
-/** Crashes are the only faults, because no time bound holds on a lossy network. */
-const RELIABLE = {
-  lossPercent: 0,
-  linkMessagesMax: 1_000,
-  delayMaxMs: 5,
-  diskMaxMs: 3,
-  slowDiskPercent: 0,
-  appendEntriesMax: 100,
-  appendBytesMax: 10_000,
-  snapshotEntries: 1_000,
-};
-
 interface Waiter {
   readonly owner: string;
   readonly node: SimNode;
   readonly ttlMs: number;
 }
 
-export class LockHandover {
-  readonly #events = new EventQueue();
-  readonly #random: Prng;
-  readonly #services: SimServices;
-  readonly #nodes: readonly SimNode[];
+export class LockHandover extends ReliableCluster {
   /** The owners that have acquired the lock, in order. */
   readonly #holders: string[] = [];
-  readonly #errors: unknown[] = [];
-
-  constructor(seed: string) {
-    const events = this.#events;
-    this.#random = new Prng(`${seed}/locks`);
-    const nodes = this.#random.pick([3, 3, 5]);
-    const options = { ...drawOptions(new Prng(`${seed}/options`)), ...RELIABLE, nodes };
-    const network = new SimNetwork(events, new Prng(`${seed}/network`), { options });
-    const capacity = () => NO_QUOTA;
-    const services = new SimServices({ events, network, electionMs: ELECTION_MS, capacity });
-    this.#services = services;
-    const ids = Array.from({ length: nodes }, (_, at) => `n${at + 1}` as NodeId);
-    const shared = { ids, seed, options, events, network, trace: () => {}, onEvent: () => {} };
-    this.#nodes = ids.map(
-      (id) =>
-        new SimNode({
-          ...shared,
-          id,
-          onStart: (node, life) => services.start(node, life),
-          onChange: (node, now) => services.changed(node, now),
-        }),
-    );
-  }
 
   /** Rejects if a property does not hold. */
   async run(): Promise<void> {
-    const random = this.#random;
-    for (const node of this.#nodes) node.start();
-    await this.#runUntil("a leader is elected", 10_000, () => leaderOf(this.#nodes) !== null);
-    await this.#runFor(ELECTION_MS);
-    const first = random.below(this.#nodes.length);
-    const rotated = [...this.#nodes.slice(first), ...this.#nodes.slice(0, first)];
+    const random = this.random;
+    for (const node of this.nodes) node.start();
+    await this.runUntil("a leader is elected", 10_000, () => leaderOf(this.nodes) !== null);
+    await this.runFor(ELECTION_MS);
+    const first = random.below(this.nodes.length);
+    const rotated = [...this.nodes.slice(first), ...this.nodes.slice(0, first)];
     const doomed = rotated.slice(0, (rotated.length - 1) / 2);
     const survivors = rotated.slice(doomed.length);
     const observer = must(survivors[0], "no node survived");
     const ttlMs = random.pick([2_000, 3_000]);
-    const { token } = await this.#settle(this.#acquire({ owner: "holder", node: observer, ttlMs }));
-    const renew = () => this.#locks(observer).renew({ name: NAME, token }, ttlMs, this.#call());
+    const { token } = await this.settle(this.#acquire({ owner: "holder", node: observer, ttlMs }));
+    const renew = () => this.#locks(observer).renew({ name: NAME, token }, ttlMs, this.call());
 
     const nodes = [doomed, ...[1, 2, 3].map(() => random.pick([doomed, survivors])), survivors];
     const waiters = nodes.map((among, at) => {
@@ -97,15 +50,15 @@ export class LockHandover {
     });
     for (const waiter of waiters) {
       this.#wait(waiter);
-      await this.#runFor(random.between(200, ttlMs / 2));
-      await this.#settle(renew());
+      await this.runFor(random.between(200, ttlMs / 2));
+      await this.settle(renew());
     }
 
     for (const node of doomed) node.stop(random.pick(["kill", "power"] as const));
     // A release makes a dead waiter the first in the queue for most of its TTL.
     if (random.chance(50)) {
       this.#locks(observer)
-        .release({ name: NAME, token }, this.#call())
+        .release({ name: NAME, token }, this.call())
         .catch(() => {});
     }
     const dead = waiters.filter(({ node }) => doomed.includes(node));
@@ -114,11 +67,7 @@ export class LockHandover {
 
     const living = waiters.filter((each) => !dead.includes(each)).map(({ owner }) => owner);
     const holders = this.#holders;
-    await this.#runUntil(
-      "all waiters are served",
-      TIMEOUT_MS,
-      () => holders.length > living.length,
-    );
+    await this.runUntil("all waiters are served", TIMEOUT_MS, () => holders.length > living.length);
     assert(holders.slice(1).join() === living.join(), () => `wrong order: ${holders.join()}`);
   }
 
@@ -129,71 +78,41 @@ export class LockHandover {
     for (let passedMs = 0; this.#holders.length === 1; ) {
       assert(passedMs < boundMs, () => `the lock was not handed over within ${boundMs} ms`);
       this.#locks(observer)
-        .state(NAME, this.#call())
+        .state(NAME, this.call())
         .then(({ holder }) => {
           // Without history, a dead waiter looks like a holder. Skip results after a compaction.
           if (holder !== null && store.compactRevision <= revision) reported.add(holder.owner);
         })
         .catch(() => {});
-      await this.#runFor(POLL_INTERVAL_MS);
+      await this.runFor(POLL_INTERVAL_MS);
       // Cluster time does not advance during an election.
-      if (leaderOf(this.#nodes) !== null) passedMs += POLL_INTERVAL_MS;
+      if (leaderOf(this.nodes) !== null) passedMs += POLL_INTERVAL_MS;
     }
     // A waiter's response can arrive shortly after another node has applied its lock acquisition.
-    await this.#runFor(ELECTION_MS);
+    await this.runFor(ELECTION_MS);
     const wrong = [...reported].filter((owner) => !this.#holders.includes(owner));
     assert(wrong.length === 0, () => `${wrong.join()} is reported as the holder`);
   }
 
   /** Waits for the lock in the background, and releases it at once. */
   #wait(waiter: Waiter): void {
-    const idempotencyKey = this.#random.chance(30) ? waiter.owner : null;
+    const idempotencyKey = this.random.chance(30) ? waiter.owner : null;
     this.#acquire(waiter, idempotencyKey)
       .then(({ token }) => {
-        return this.#locks(waiter.node).release({ name: NAME, token }, this.#call());
+        return this.#locks(waiter.node).release({ name: NAME, token }, this.call());
       })
-      .catch((error: unknown) => this.#errors.push(error));
+      .catch((error: unknown) => this.errors.push(error));
   }
 
   async #acquire({ owner, node, ttlMs }: Waiter, idempotencyKey: string | null = null) {
     const request = { name: NAME, owner, ttlMs, waitMs: WAIT_MS };
-    const held = await this.#locks(node).acquire(request, { ...this.#call(), idempotencyKey });
+    const held = await this.#locks(node).acquire(request, { ...this.call(), idempotencyKey });
     this.#holders.push(owner);
     return held;
   }
 
   #locks(node: SimNode): Locks {
-    this.#services.hasSettled = true;
-    return must(this.#services.serviceOf(node), "the node is not running").locks;
-  }
-
-  /** All clocks run at the same rate. */
-  #call(): Call {
-    return callWithTimeout(TIMEOUT_MS, { now: () => this.#events.time });
-  }
-
-  async #settle<T>(promise: Promise<T>): Promise<T> {
-    let isSettled = false;
-    const settle = () => (isSettled = true);
-    promise.then(settle, settle);
-    await this.#runUntil("a request ends", 2 * TIMEOUT_MS, () => isSettled);
-    return promise;
-  }
-
-  #runFor(ms: number): Promise<void> {
-    const end = this.#events.now + ms;
-    return this.#runUntil("time passes", Number.POSITIVE_INFINITY, () => this.#events.now >= end);
-  }
-
-  async #runUntil(what: string, withinMs: number, isDone: () => boolean): Promise<void> {
-    const deadline = this.#events.now + withinMs;
-    while (!isDone()) {
-      if (this.#services.hasSettled) {
-        this.#services.hasSettled = false;
-        await othersHaveRun();
-      }
-      if (this.#errors.length > 0) throw this.#errors[0];
-      assert(this.#events.step() && this.#events.now <= deadline, `timed out: ${what}`);
-    }
+    this.services.hasSettled = true;
+    return must(this.services.serviceOf(node), "the node is not running").locks;
   }
 }

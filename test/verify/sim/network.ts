@@ -54,6 +54,8 @@ export class SimNetwork {
   private readonly receivers = new Map<NodeId, Receiver>();
   /** The number of machines that have used each name. */
   private readonly machines = new Map<NodeId, number>();
+  /** The nodes that neither send nor read cluster time in messages, as before 0.7.0. */
+  readonly oldNodes = new Set<NodeId>();
   private cut = new Set<string>();
   /** The time until which each stalled link delays its messages. */
   private clogs = new Map<string, number>();
@@ -144,7 +146,9 @@ export class SimNetwork {
   private send(source: Source, to: NodeId, messages: readonly Message[]): void {
     if (!this.receivers.has(to)) this.events.after(1, () => source.unreachable(to));
     const presented = source.presents();
-    for (const message of messages) {
+    const isOld = this.oldNodes.has(source.id) || this.oldNodes.has(to);
+    for (const sent of messages) {
+      const message = isOld ? { ...sent, time: undefined } : sent;
       this.deliver(source.id, to, (receiver) => receiver.receive(message, presented));
     }
   }

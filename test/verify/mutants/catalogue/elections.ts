@@ -7,7 +7,6 @@ const follower = "src/core/raft/follower.ts";
 const leader = "src/core/raft/leader.ts";
 const raft = "src/core/raft/raft.ts";
 const identity = "src/net/peer/identity.ts";
-const runtime = "src/lib/clock.nodejs.ts";
 
 export const elections: readonly Mutation[] = [
   {
@@ -16,8 +15,8 @@ export const elections: readonly Mutation[] = [
     edits: [
       {
         file: follower,
-        from: 'core.sendAfterPersist(m.from, { type: "voteResponse", granted: true });',
-        to: 'core.send(m.from, { type: "voteResponse", granted: true });',
+        from: 'core.sendAfterPersist(m.from, { type: "voteResponse", granted: true, time });',
+        to: 'core.send(m.from, { type: "voteResponse", granted: true, time });',
       },
     ],
   },
@@ -257,12 +256,12 @@ export const elections: readonly Mutation[] = [
     breaks: "After a pause, the election timer fires before queued heartbeats are read.",
     edits: [
       {
-        file: runtime,
-        from: "due ??= setImmediate(() => {\n        due = null;\n        run();\n      });",
-        to: "run();",
+        file: "src/core/driver/node.ts",
+        from: "for (const input of inputs) raft.step(input, now);\n    this.ticker.step(now);",
+        to: "this.ticker.step(now);\n    for (const input of inputs) raft.step(input, now);",
       },
     ],
-    tests: ["test/lib"],
+    tests: ["test/core/driver/ticker.test.ts"],
   },
   {
     id: "E13-pause-is-others-fault",

@@ -57,8 +57,8 @@ export const replication: readonly Mutation[] = [
     edits: [
       {
         file: leader,
-        from: 'commitFor(core, progress);\n  core.send(peer, { type: "heartbeat"',
-        to: 'core.log.committed;\n  core.send(peer, { type: "heartbeat"',
+        from: "commitFor(core, progress);\n  const time",
+        to: "core.log.committed;\n  const time",
       },
     ],
   },
