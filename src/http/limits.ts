@@ -78,4 +78,4 @@ export const BATCH_BYTES_MAX = 4 * MIB;
 export const LEASE_KEYS_MAX = 1_000;
 export const LEASE_KEY_BYTES_MAX = 256 * 1024;
 /** How often Node.js checks connection timeouts. Its default of 30 s is too coarse. */
-export const TIMEOUT_CHECK_INTERVAL_MS = 500;
+export const TIMEOUT_CHECK_INTERVAL_MS = 5_000;

@@ -78,7 +78,7 @@ export function peerServerLimits(electionMs: number): PeerServerLimits {
 const SENDER = "sender";
 const OPEN_TO = new Map(ALL_CALLS.map(([, { path, openTo }]) => [path, openTo]));
 /** The interval between timeout checks. Node's default of 30 s is too long. */
-const CHECK_MS = 500;
+const CHECK_MS = 2_500;
 
 export interface PeerServer {
   /** `close()` closes the listener and all connections. */
