@@ -169,31 +169,39 @@ power: $(stamp) ## Simulate power failures on real file systems: make power CYCL
 
 ##@ Benchmarks
 
-bench: $(stamp) ## Benchmark three nodes against a bare Fastify server
+# Benchmark three nodes against a bare Fastify server
+bench: $(stamp)
 	@node_modules/.bin/node bench/main.ts
 
-bench-etcd: $(stamp) ## Benchmark three nodes against three etcd nodes: make bench-etcd ROUNDS=3
+bench-etcd: $(stamp) ## Compare three nodes with etcd. docs/BENCHMARKS.md lists the other bench targets
 	@node_modules/.bin/node bench/etcd/main.ts
 
-bench-scaling: $(stamp) ## Measure how CPU and memory grow from N to 10 N keys, watches, users and more
+# Measure how CPU and memory grow from N to 10 N keys, watches, users and more
+bench-scaling: $(stamp)
 	@node_modules/.bin/node bench/scaling.ts
 
-bench-protected: $(stamp) ## Measure the cost of TLS and authentication in Quorate and etcd
+# Measure the cost of TLS and authentication in Quorate and etcd
+bench-protected: $(stamp)
 	@node_modules/.bin/node bench/etcd/protected.ts
 
-bench-archive: $(stamp) ## Measure what the log archive costs in write rate
+# Measure what the log archive costs in write rate
+bench-archive: $(stamp)
 	@node_modules/.bin/node bench/archive.ts
 
-bench-location: $(stamp) ## Measure listing, pruning and inspecting a location with 60,000 parts
+# Measure listing, pruning and inspecting a location with 60,000 parts
+bench-location: $(stamp)
 	@node_modules/.bin/node bench/location.ts
 
-bench-usage: $(stamp) ## Measure what du, the traffic counters and prefix quotas cost
+# Measure what du, the traffic counters and prefix quotas cost
+bench-usage: $(stamp)
 	@node_modules/.bin/node bench/usage.ts
 
-bench-wear: $(stamp) ## Measure a member's daily disk writes under light loads: make bench-wear SECONDS=120
+# Measure a member's disk writes at its device: make bench-wear SECONDS=120
+bench-wear: $(stamp)
 	@node_modules/.bin/node bench/wear.ts
 
-bench-capacity: $(stamp) ## Fill nodes with gigabytes: make bench-capacity ONLY=cluster MIB=512
+# Fill nodes with gigabytes: make bench-capacity ONLY=cluster MIB=512
+bench-capacity: $(stamp)
 	@node_modules/.bin/node bench/capacity/main.ts
 
 ##@ Documentation
