@@ -23,8 +23,3 @@ export function cpuSeconds(pid: number): number {
   const [user, system] = [fields[11], fields[12]];
   return (Number(user) + Number(system)) / TICKS_PER_SECOND;
 }
-
-/** The bytes that a process has sent to the disk since its start. */
-export function writtenBytes(pid: number): number {
-  return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, "utf8"))?.[1]);
-}

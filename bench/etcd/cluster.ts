@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { Agent, request } from "undici";
 import { PeerProxy } from "../../test/support/peer-proxy.ts";
 import { until } from "../../test/support/until.ts";
-import { cpuSeconds, writtenBytes } from "../child.ts";
+import { cpuSeconds } from "../child.ts";
 import { end, residentMiB } from "../cluster.ts";
 import { delayingProxy } from "./distance.ts";
 import { programOf, QUORATE_PROGRAM } from "./programs.ts";
@@ -277,11 +277,6 @@ export class ServerCluster {
   /** The CPU time of all nodes since their start. */
   get cpuSeconds(): number {
     return this.pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
-  }
-
-  /** The mean of what the nodes have written since their start. */
-  get writtenMiB(): number {
-    return this.pids.reduce((sum, pid) => sum + writtenBytes(pid), 0) / NODES.length / 2 ** 20;
   }
 
   /** The memory of the largest node. */

@@ -17,15 +17,21 @@ export interface Measured {
   readonly longest?: number;
   /** The CPU time of all servers per operation, in microseconds. */
   readonly cpu: number;
-  /** The MiB that a node wrote to disk. */
-  readonly written: number;
 }
 
-interface Counted extends Omit<Measured, "cpu" | "written"> {
+interface Counted extends Omit<Measured, "cpu"> {
   readonly count: number;
 }
 
-const ONE_NODE_WORKS = ["write", "read", "guess", "arrive", "fill-keys", "overwrite-keys"] as const;
+const ONE_NODE_WORKS = [
+  "write",
+  "read",
+  "first-calls",
+  "guess",
+  "arrive",
+  "fill-keys",
+  "overwrite-keys",
+] as const;
 
 export interface Load {
   /** See load/main.go. `ONE_NODE_WORKS` go to the leader, and the others to all nodes. */
@@ -101,8 +107,8 @@ export async function runBenchmark(
 }
 
 async function measured(cluster: ServerCluster, work: () => Promise<Counted>): Promise<Measured> {
-  const { cpuSeconds, writtenMiB } = cluster;
+  const { cpuSeconds } = cluster;
   const { count, ...figures } = await work();
   const cpu = ((cluster.cpuSeconds - cpuSeconds) * 1e6) / count;
-  return { ...figures, cpu, written: cluster.writtenMiB - writtenMiB };
+  return { ...figures, cpu };
 }

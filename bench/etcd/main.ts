@@ -1,12 +1,16 @@
 /**
  * `make bench-etcd`: compares three nodes of Quorate with three of etcd, running alternately. It
  * prints the medians of `ROUNDS` rounds, and the median and range of their ratios, as Markdown.
- * Only the ratios carry over to other machines.
+ * It plots the ratios in `bench-ratios.svg`. Only they carry over to other machines.
  *
  * docs/BENCHMARKS.md lists the variables. The HTTP scenarios compare Quorate's own API with etcd's
  * JSON gateway, and with Consul if it is installed. All others use gRPC.
  */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { plotOf } from "../../dev/docs/ratio-plot.ts";
+import { ratiosIn } from "../../dev/docs/ratios.ts";
 import { until } from "../../test/support/until.ts";
 import { ETCD, QUORATE, ServerCluster, type ServerKind } from "./cluster.ts";
 import { CONSUL } from "./consul.ts";
@@ -18,6 +22,7 @@ import { Certificates } from "./tls.ts";
 const ROUNDS = Number(process.env["ROUNDS"] || 3);
 const ONLY = new RegExp(process.env["ONLY"] ?? "", "i");
 const PORT = Number(process.env["PORT"] ?? 23_000);
+const PLOT_FILE = join(import.meta.dirname, "../../bench-ratios.svg");
 const SETTLE_MS = 1_000;
 /** A cluster has settled when it uses less than this share of a core. */
 const SETTLED_CPU_SHARE = 0.25;
@@ -139,6 +144,9 @@ try {
   }
 } finally {
   // A failed stage does not discard the earlier ones.
-  console.log(tablesOf(results));
+  const tables = tablesOf(results);
+  console.log(tables);
+  writeFileSync(PLOT_FILE, plotOf(ratiosIn(tables)));
+  progress(`the plot is in ${PLOT_FILE}`);
   for (const line of missedGoals(results)) progress(line);
 }

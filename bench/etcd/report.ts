@@ -21,7 +21,6 @@ const FORMATS = {
   longest: { label: ", longest", unit: "ms" },
   time: { label: "", unit: "ms" },
   memory: { label: "", unit: "MiB" },
-  written: { label: ", written by a node", unit: "MiB" },
   idle: { label: "", unit: "%" },
 } as const;
 
@@ -62,8 +61,19 @@ function amountOf(server: Server): Cell {
   };
 }
 
+/** A ratio gets a dagger if the quotient of the two medians differs from it by this share. */
+const MARKED_DIFFERENCE = 0.1;
+const MARK_NOTE =
+  "† The median of each round's own ratio. " +
+  "The two columns can come from different rounds, so their quotient differs.";
+
 function ratioTo(server: Server): Cell {
-  return (row) => ratioText(ratiosOf(row, row.figure, server));
+  return (row) => {
+    const ratios = ratiosOf(row, row.figure, server);
+    const medianOf = (each: Server): number => median(valuesOf(row[each], row.figure));
+    const difference = Math.abs(medianOf("quorate") / medianOf(server) / median(ratios) - 1);
+    return ratioText(ratios) + (difference > MARKED_DIFFERENCE ? "†" : "");
+  };
 }
 
 const RATE_COLUMNS: Columns = {
@@ -92,7 +102,9 @@ function tableOf(columns: Columns, rows: readonly Row[]): string {
   const headings = Object.keys(columns);
   const alignments = headings.map((_, at) => (at === 0 ? "---" : "--:"));
   const body = rows.map((row) => Object.values(columns).map((cell) => cell(row)));
-  return [headings, alignments, ...body].map((cells) => `|${cells.join("|")}|`).join("\n");
+  const lines = [headings, alignments, ...body].map((cells) => `|${cells.join("|")}|`);
+  const note = lines.some((line) => line.includes("†")) ? ["", MARK_NOTE] : [];
+  return [...lines, ...note].join("\n");
 }
 
 export function tablesOf(results: readonly Result[]): string {

@@ -7,13 +7,13 @@ import { compactedMiB, failoverMs, idlePercent, restartMs } from "./states.ts";
 const SECONDS = Number(process.env["SECONDS"] ?? 2);
 const OBJECTS = Number(process.env["OBJECTS"] ?? 20_000);
 const LARGE_OBJECTS = Number(process.env["LARGE_OBJECTS"] ?? 150_000);
-const KEYS = Number(process.env["KEYS"] ?? 1_000_000);
-const KEYS_SECONDS = Number(process.env["KEYS_SECONDS"] ?? 60);
+export const KEYS = Number(process.env["KEYS"] ?? 1_000_000);
+export const KEYS_SECONDS = Number(process.env["KEYS_SECONDS"] ?? 60);
 /** At 20 puts a second, a shorter load has too few events for a p99. */
 const WATCH_SECONDS = Math.max(SECONDS, 5);
 
 export type Figure =
-  "rate" | "cpu" | "p50" | "p99" | "p999" | "longest" | "time" | "memory" | "written" | "idle";
+  "rate" | "cpu" | "p50" | "p99" | "p999" | "longest" | "time" | "memory" | "idle";
 export type Figures = Partial<Record<Figure, number>>;
 type Measure = (cluster: ServerCluster) => Promise<Figures>;
 
@@ -141,11 +141,36 @@ const HTTP: Stage = {
   ]),
 };
 
+const FIRST_CALLS = 500;
+const PAUSE_SECONDS = 20;
+
+const firstCalls: Measure = async (cluster) => {
+  const { rate = Number.NaN } = await load("first-calls", 1, `--calls=${FIRST_CALLS}`)(cluster);
+  return { time: (FIRST_CALLS / rate) * 1_000 };
+};
+
+/** Shows whether a node loses its optimized code or its heap size while it is idle. */
+const burstAfterPause: Measure = async (cluster) => {
+  await runLoad(cluster, { work: "write", clients: 64, seconds: 3 * SECONDS });
+  await sleep(PAUSE_SECONDS * 1_000);
+  return load("write", 64)(cluster);
+};
+
+const NEW_CLUSTER: Stage = {
+  name: "new cluster",
+  isHttp: true,
+  isFresh: true,
+  scenarios: prefixed("HTTP", [
+    scenario(`first ${FIRST_CALLS} calls`, firstCalls, { time: null }),
+    scenario("POST after a pause", burstAfterPause, NO_GOALS),
+  ]),
+};
+
 const LARGE: Stage = {
   name: "large data",
   isFresh: true,
   scenarios: prefixed("Large", [
-    scenario("creates", large.create, { rate: 1.1, written: 0.7 }),
+    scenario("creates", large.create, { rate: 1.1 }),
     scenario("updates", large.update, { rate: 2 }),
     scenario("lists", large.list, { rate: 4 }),
     scenario("updates beside lists", large.mixed, { p99: 1 }),
@@ -168,11 +193,7 @@ const MANY_KEYS: Stage = {
   isFresh: true,
   scenarios: prefixed("Million keys", [
     scenario("load", manyKeys.create, { rate: 1.2 }),
-    scenario("2,000 puts a second", manyKeys.after(steadyPuts), {
-      p999: 0.5,
-      longest: 0.5,
-      written: null,
-    }),
+    scenario("2,000 puts a second", manyKeys.after(steadyPuts), { p999: 0.5, longest: 0.5 }),
     scenario("memory", manyKeys.after(memory), { memory: 1.1 }),
     scenario("restart", manyKeys.after(restart), { time: 0.8 }),
   ]),
@@ -218,6 +239,7 @@ const AT_REST: Stage = {
 export const STAGES: readonly Stage[] = [
   SMALL,
   HTTP,
+  NEW_CLUSTER,
   MUTUAL_TLS,
   DISTANCE,
   FAILOVER,

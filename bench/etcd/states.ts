@@ -3,13 +3,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { until } from "../../test/support/until.ts";
 import { KEY, POLLING, type ServerCluster } from "./cluster.ts";
 
-/** How long idle CPU is measured, after half as long for the node to settle. */
+/** Keeps the compilation and garbage collection after a start out of the idle CPU time. */
+const SETTLE_SECONDS = 15;
 const IDLE_SECONDS = 10;
 const COMPACTED_SECONDS = 20;
 
 /** The CPU usage of each idle node, as a percentage of one core. */
 export async function idlePercent(cluster: ServerCluster): Promise<number> {
-  await sleep((IDLE_SECONDS / 2) * 1_000);
+  await sleep(SETTLE_SECONDS * 1_000);
   const before = cluster.cpuSeconds;
   await sleep(IDLE_SECONDS * 1_000);
   return ((cluster.cpuSeconds - before) * 100) / IDLE_SECONDS / cluster.urls.length;

@@ -1,7 +1,9 @@
-/** `npm run docs`: updates the tables of the manual that are generated from the source. */
-import { writeFileSync } from "node:fs";
+/** `npm run docs`: updates the generated tables of the manual, and the plot of the benchmarks. */
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pagesWithRegions, regenerate, ROOT } from "./generated-regions.ts";
+import { plotOf } from "./ratio-plot.ts";
+import { ratiosIn } from "./ratios.ts";
 
 for (const [path, page] of pagesWithRegions()) {
   const current = await regenerate(page);
@@ -9,3 +11,6 @@ for (const [path, page] of pagesWithRegions()) {
   writeFileSync(join(ROOT, path), current);
   console.log(`updated ${path}`);
 }
+
+const benchmarks = readFileSync(join(ROOT, "docs/BENCHMARKS.md"), "utf8");
+writeFileSync(join(ROOT, "docs/images/ratios.svg"), plotOf(ratiosIn(benchmarks)));

@@ -36,15 +36,15 @@ test("Consul's columns are left out if it was skipped", () => {
   ]);
 });
 
-test("a ratio is the median of the rounds' ratios, with their range", () => {
-  const rounds = (...times: number[]) =>
-    times.map((time) => ({ p999: time, longest: time, written: time }));
+test("a ratio is the median of the rounds' ratios, marked if the columns disagree", () => {
+  const rounds = (...times: number[]) => times.map((time) => ({ p999: time, longest: time }));
   const [result] = resultsOf(/2,000 puts/);
   const table = tablesOf([{ ...result, quorate: rounds(10, 20, 90), etcd: rounds(20, 10, 30) }]);
   expect(table.split("\n").slice(2)).toEqual([
-    "|Million keys: 2,000 puts a second, p99.9|20 ms|20 ms|2.0 (0.5 to 3.0)|",
-    "|Million keys: 2,000 puts a second, longest|20 ms|20 ms|2.0 (0.5 to 3.0)|",
-    "|Million keys: 2,000 puts a second, written by a node|20 MiB|20 MiB|2.0 (0.5 to 3.0)|",
+    "|Million keys: 2,000 puts a second, p99.9|20 ms|20 ms|2.0 (0.5 to 3.0)†|",
+    "|Million keys: 2,000 puts a second, longest|20 ms|20 ms|2.0 (0.5 to 3.0)†|",
+    "",
+    expect.stringMatching(/^† .* different rounds/),
   ]);
 });
 

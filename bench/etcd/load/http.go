@@ -18,6 +18,7 @@ var (
 	api           = flag.String("api", "quorate", "whose HTTP API to use: quorate, etcd or consul")
 	isKeptAlive   = flag.Bool("keep-alive", true, "reuse connections")
 	arrivals      = flag.Int("arrivals", 1000, "how many connections to open at a busy node")
+	calls         = flag.Int("calls", 500, "how many requests first-calls sends")
 	isHTTP2       = flag.Bool("http2", false, "offer HTTP/2 in the TLS handshake")
 	authorization = flag.String("authorization", "", "the header of that name")
 	smallValue    = strings.Repeat("x", 256)
@@ -104,6 +105,17 @@ func writeByHTTP() { loopByHTTP(func() request { return putOf(randomKey()) }) }
 func readByHTTP() {
 	get := getOf(readKey)
 	loopByHTTP(func() request { return get })
+}
+
+// firstCalls writes new keys and reads each one back, from one client and without a warm-up.
+func firstCalls() {
+	send, run := sender(), newRun()
+	for index := range *calls / 2 {
+		key := fmt.Sprintf("key-%06d", index)
+		run.measure(func() { mustSucceed(send, putOf(key)) })
+		run.measure(func() { mustSucceed(send, getOf(key)) })
+	}
+	run.print(1)
 }
 
 // arriveAtBusyNode lets the clients read for the duration, and then opens many more connections at

@@ -32,7 +32,7 @@ var loads = map[string]func(){
 	"fan-out": fanOut, "write": writeByHTTP, "read": readByHTTP, "guess": guessPasswords,
 	"watch-delay": watchDelay, "steady": steady, "crowd": crowd, "arrive": arriveAtBusyNode,
 	"burst": burst, "trickle": trickle, "hold-leases": holdLeases,
-	"fill-keys": fillKeys, "overwrite-keys": overwriteKeys,
+	"fill-keys": fillKeys, "overwrite-keys": overwriteKeys, "first-calls": firstCalls,
 	"paced-put":   pacedRequests(etcd.OpPut("paced", smallValue)),
 	"paced-range": pacedRequests(etcd.OpGet("paced")),
 }

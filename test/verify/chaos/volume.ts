@@ -70,10 +70,10 @@ export class Volume {
   }
 
   /** Rejects if the machine does not support volumes, or the user is not root. */
-  static async make(path: string): Promise<Volume> {
+  static async make(path: string, size: string = SIZE): Promise<Volume> {
     const volume = new Volume(path);
     mkdirSync(path, { recursive: true });
-    await run("truncate", ["-s", SIZE, volume.#image]);
+    await run("truncate", ["-s", size, volume.#image]);
     await run("mkfs.ext4", ["-q", "-F", "-m", "0", volume.#image]);
     await volume.restorePower();
     return volume;
