@@ -289,7 +289,7 @@ export const settings = {
   },
   historySeconds: {
     value: "seconds",
-    help: "Time to keep history, or 0 until a compaction. If unset, a small history stays a day.",
+    help: "Seconds to keep history, or 0 until compacted. Unset: 300, or a day if it is small.",
     // Lets a watcher that was disconnected for a few minutes resume without missing events.
     byDefault: "300",
     parse: durationInUnit("s", 0, 366 * 86_400),
@@ -389,7 +389,7 @@ export const settings = {
   },
   authTokenTtl: {
     value: "seconds",
-    help: "How long a simple token is valid. Using it after a tenth of that time renews it.",
+    help: "Seconds for which a simple token is valid. Using it after a tenth of them renews it.",
     byDefault: "300",
     parse: durationInUnit("s", 1, 366 * 86_400),
   },
@@ -433,7 +433,7 @@ export const settings = {
   },
   stopTimeout: {
     value: "seconds",
-    help: "The time limit for a stop, in which the node ends requests and archives its writes.",
+    help: "Seconds allowed for a stop, in which the node ends requests and archives its writes.",
     // Docker sends SIGKILL after 10 s.
     byDefault: "9",
     parse: durationInUnit("s", 2, 3_600),
