@@ -3,7 +3,7 @@
  * node then frees the memory in small steps.
  */
 import { encodeCommand } from "../core/kv/commands/command.ts";
-import { type Ages, type Retention, Timeline } from "../core/kv/mvcc/retention.ts";
+import { type Ages, type Retention, RevisionSamples } from "../core/kv/mvcc/retention.ts";
 import type { KvStore } from "../core/kv/store.ts";
 import type { RaftNode } from "../core/driver/node.ts";
 import type { Millis } from "../lib/clock.ts";
@@ -34,7 +34,7 @@ export function startCompaction(deps: CompactionDeps, jobs: Jobs): void {
   const { node, leaders, store, scheduler, retention, autoCompaction } = deps;
   const { clock } = scheduler;
   const schedule = autoCompaction ? compactionSchedule(autoCompaction, store, clock) : null;
-  const timeline = new Timeline();
+  const timeline = new RevisionSamples();
   const propose = (revision: number | null) => {
     // If this entry is lost, a later check proposes another. Compacting twice is harmless.
     if (revision !== null) node.submit([encodeCommand({ type: "compact", revision })], () => {});
@@ -61,7 +61,7 @@ export function startCompaction(deps: CompactionDeps, jobs: Jobs): void {
  * Neither clock runs ahead of real time, so the higher age applies. Cluster time loses the idle
  * time before a restart of a majority, and this node's samples begin at its start.
  */
-function agesAt(now: Millis, timeline: Timeline, { node, store }: CompactionDeps): Ages {
+function agesAt(now: Millis, timeline: RevisionSamples, { node, store }: CompactionDeps): Ages {
   const clusterTime = node.clusterTime();
   const olderThan = (ageMs: number): number =>
     Math.max(

@@ -91,7 +91,7 @@ const SAMPLES_MAX = 1_024;
  * between samples doubles whenever the list fills up, and shrinks with the history. The samples are
  * local to this node, and are lost on restart.
  */
-export class Timeline {
+export class RevisionSamples {
   private samples: { readonly time: number; readonly revision: number }[] = [];
   private spacing = SAMPLE_MS;
 

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { encodeCommand } from "../../../../src/core/kv/commands/command.ts";
 import { FORMAT } from "../../../../src/core/kv/format.ts";
 import { KvStore } from "../../../../src/core/kv/store.ts";
-import { Timeline } from "../../../../src/core/kv/mvcc/retention.ts";
+import { RevisionSamples } from "../../../../src/core/kv/mvcc/retention.ts";
 import { agesAt, apply, chunksOf, compact, put, restored } from "../fixtures.ts";
 
 const MINUTE = 60_000;
@@ -88,7 +88,7 @@ describe("history retention by size", () => {
 });
 
 test("the revision timeline has a bounded size, and drops samples of compacted revisions", () => {
-  const timeline = new Timeline();
+  const timeline = new RevisionSamples();
   for (let second = 1; second <= 100_000; second++) timeline.note(second * 1000, second);
   const known = new Set<number | null>();
   for (let second = 1; second <= 100_001; second++) {
@@ -102,7 +102,7 @@ test("the revision timeline has a bounded size, and drops samples of compacted r
 });
 
 test.each(["quiet", "compacted"])("revisions are sampled each second after 30 %s days", (kind) => {
-  const timeline = new Timeline();
+  const timeline = new RevisionSamples();
   const minutes = 30 * 24 * 60;
   for (let at = 0; at < minutes; at++) timeline.note(at * MINUTE, kind === "quiet" ? 1 : at);
   if (kind === "compacted") timeline.compact(minutes);
