@@ -1,8 +1,7 @@
 /** Repeats the user's command for each meaning of an ambiguous argument. */
 import type { Ambiguity } from "../lib/operator-error.ts";
-import { oneLine } from "./output.ts";
 import { withLocalTimes } from "./times.ts";
-import { quote } from "../lib/text.ts";
+import { oneLine, quote } from "../lib/text.ts";
 
 /** Returns lines that can be pasted into a shell. They have no password. */
 export function formatChoices(args: readonly string[], { argument, choices }: Ambiguity): string {

@@ -6,10 +6,11 @@ import { isDamage } from "../backup/replay.ts";
 import { reasonOf } from "../backup/target.ts";
 import { formatTime } from "../lib/time.nodejs.ts";
 import { CommandError, EXIT } from "./exit.ts";
-import { oneLine, type Output } from "./output.ts";
+import type { Output } from "./output.ts";
 import { warn } from "./session.ts";
 import { formatLocalTime } from "./times.ts";
 import { pluralize } from "./units.ts";
+import { oneLine } from "../lib/text.ts";
 
 /** Whether the file starts like a backup, or like an encrypted one. */
 export function isBackupFile(path: string): boolean {

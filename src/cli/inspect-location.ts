@@ -9,11 +9,12 @@ import { isS3, splitObject } from "../backup/open-target.ts";
 import { CLUSTER_PREFIX, parseBackupName } from "../backup/target.ts";
 import { formatTime } from "../lib/time.nodejs.ts";
 import { CommandError, EXIT } from "./exit.ts";
-import { Output, oneLine } from "./output.ts";
+import { Output } from "./output.ts";
 import { Progress } from "./progress.ts";
 import { warn } from "./session.ts";
 import { formatLocalTime } from "./times.ts";
 import { formatSize, pluralize } from "./units.ts";
+import { oneLine } from "../lib/text.ts";
 
 /** Whether the path is a bucket, or a folder that has backups and is no data directory. */
 export function isLocation(path: string): boolean {

@@ -1,6 +1,6 @@
 /** Prints what `quorate inspect` has found in a data directory. */
 import { Buffer } from "node:buffer";
-import { truncate, oneLine, type Output, type Row, decodeUtf8 } from "./output.ts";
+import { truncate, type Output, type Row, decodeUtf8 } from "./output.ts";
 import { isRecovering } from "../core/raft/recovering.ts";
 import { decodeCommand } from "../core/kv/commands/command.ts";
 import { roleOf } from "../service/cluster/cluster-view.ts";
@@ -8,6 +8,7 @@ import type { Inspection } from "../server/bootstrap/inspect.ts";
 import { byteStringToBytes, MalformedError } from "../lib/bytes.ts";
 import { decodeRecoveryRequest, type Entry } from "../core/raft/entry.ts";
 import { decodeConfiguration } from "../core/raft/membership.ts";
+import { oneLine } from "../lib/text.ts";
 
 /** Prints tables or JSON, with the entries `from` to `to`. */
 export function printDirectoryReport(

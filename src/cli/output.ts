@@ -151,8 +151,6 @@ export function displayValue(bytes: Uint8Array): string {
   );
 }
 
-export { oneLine };
-
 /** A key with its exact value, for JSON. */
 export function entryToJson(entry: Entry, { keysOnly = false } = {}) {
   return {

@@ -22,7 +22,6 @@ import { addListCommand } from "./commands/list.ts";
 import { addLockCommand } from "./commands/lock.ts";
 import { addManCommand } from "./commands/man.ts";
 import { addMemberCommands } from "./commands/member.ts";
-import { oneLine } from "./output.ts";
 import { addQuotaCommands } from "./commands/quota.ts";
 import { exitOnOutputError, warn } from "./session.ts";
 import { addStatusCommand } from "./commands/status.ts";
@@ -42,6 +41,7 @@ import { addInspectCommand } from "./commands/inspect.ts";
 import { addRecoverCommand } from "./commands/recover.ts";
 import { addRestoreCommand } from "./commands/restore.ts";
 import { addServeCommand } from "./commands/serve.ts";
+import { oneLine } from "../lib/text.ts";
 
 const COMMANDS = [
   addServeCommand,

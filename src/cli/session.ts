@@ -8,11 +8,12 @@ import { withScheme } from "../client/endpoint.ts";
 import { CommandError, EXIT, EXIT_CODES } from "./exit.ts";
 import { checkArguments, Passwords } from "./input.ts";
 import { adviseUpgrade } from "./older-node.ts";
-import { Output, type OutputFlags, oneLine } from "./output.ts";
+import { Output, type OutputFlags } from "./output.ts";
 import { globalOptions } from "./global-options.ts";
 import { type CredentialFlags, credentialEnvironment, resolveCredentials } from "./credentials.ts";
 import { withLocalTimes } from "./times.ts";
 import { readTlsFiles, type TlsFlags, tlsEnvironment } from "./tls-flags.ts";
+import { oneLine } from "../lib/text.ts";
 
 /** The options that all client commands have. */
 export interface CommonOptions extends TlsFlags, CredentialFlags, OutputFlags {

@@ -1,7 +1,7 @@
 /** Renders the screen of `quorate top` from a cluster overview. */
 import type { Colour, Output, Row } from "./output.ts";
-import { oneLine } from "./output.ts";
 import { pluralize, formatSize, formatDuration } from "./units.ts";
+import { oneLine } from "../lib/text.ts";
 
 type Maybe<T> = T | null;
 

@@ -210,7 +210,11 @@ export class Caller {
       const stream = new LinkedController(this.#closing.signal, signal);
       const timer = setTimeout(() => stream.abort(timeoutError(endpoint)), ms);
       try {
-        const opened = await this.#http.open(endpoint, withTimeout(request, ms), stream.signal);
+        const opened = await this.#http.open(
+          endpoint,
+          withTimeoutHeader(request, ms),
+          stream.signal,
+        );
         const chunks = this.#failOverAfterStream(opened.chunks, { turn, stream });
         await chunks.next();
         return { headers: opened.headers, chunks };
@@ -279,7 +283,7 @@ export class Caller {
     const endpoint = this.#current;
     const { kind: _kind, waitMs = 0, ...request } = call;
     const response = this.#withTimeout(ms, { endpoint, signal }, (combined) => {
-      return this.#http.request(endpoint, withTimeout(request, ms), combined);
+      return this.#http.request(endpoint, withTimeoutHeader(request, ms), combined);
     });
     return waitMs > 0 ? response : this.#avoidWhileSilent(response);
   }
@@ -405,7 +409,7 @@ function keepSlowAttempt<Body>(
 }
 
 /** The server's timeout is slightly shorter, so that its error arrives before the client's. */
-function withTimeout(request: HttpRequest, ms: number): HttpRequest {
+function withTimeoutHeader(request: HttpRequest, ms: number): HttpRequest {
   const serverMs = Math.max(1, Math.min(Math.floor(ms * 0.9), SERVER_TIMEOUT_MAX_MS));
   return { ...request, headers: { ...request.headers, "quorate-timeout-ms": String(serverMs) } };
 }

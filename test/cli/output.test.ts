@@ -1,6 +1,7 @@
 /** The formatting of command output for terminals and pipes. */
 import { expect, test } from "vitest";
-import { oneLine, Output } from "../../src/cli/output.ts";
+import { Output } from "../../src/cli/output.ts";
+import { oneLine } from "../../src/lib/text.ts";
 
 function printedBy(
   isTTY: boolean,

@@ -1,7 +1,7 @@
 /** `quorate get`, `put` and `increment`. */
 import { type Command, Option } from "commander";
 import type { Entry, PutOptions, ReadOptions, Value } from "../../client/index.ts";
-import { entryToJson, entryToListItem, oneLine, displayValue, valueToJson } from "../output.ts";
+import { entryToJson, entryToListItem, displayValue, valueToJson } from "../output.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { readAll, standardInput } from "../input.ts";
 import { keyArgument, readLeaseId, readTtl, integerParser } from "../argument-parsers.ts";
@@ -14,6 +14,7 @@ import {
 } from "../session.ts";
 import { atOption } from "../at-option.ts";
 import { formatLocalTime } from "../times.ts";
+import { oneLine } from "../../lib/text.ts";
 
 interface GetFlags extends CommonOptions {
   readonly revision?: number;

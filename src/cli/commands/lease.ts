@@ -2,10 +2,10 @@
 import type { Command } from "commander";
 import type { LeaseState } from "../../client/index.ts";
 import { interruptible } from "../exit.ts";
-import { oneLine } from "../output.ts";
 import { readLeaseId, readTtl, formatExactDuration } from "../argument-parsers.ts";
 import { sessionAction, type Session, warnIfEmpty, withExamples } from "../session.ts";
 import { formatTimeLeft } from "../units.ts";
+import { oneLine } from "../../lib/text.ts";
 
 /** Adds `lease` and its subcommands. */
 export function addLeaseCommands(program: Command): void {

@@ -8,7 +8,6 @@ import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { UNIT_MS } from "../../lib/parse.ts";
 import { runProgram, splitAtDashes } from "../run-program.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
-import { oneLine } from "../output.ts";
 import { durationParser, readName, readTtl, formatExactDuration } from "../argument-parsers.ts";
 import {
   type CommonOptions,
@@ -17,6 +16,7 @@ import {
   withCommonOptions,
   withSession,
 } from "../session.ts";
+import { oneLine } from "../../lib/text.ts";
 
 interface LockFlags extends CommonOptions {
   readonly owner?: string;

@@ -2,12 +2,12 @@
 import type { Command } from "commander";
 import { CommandError, EXIT } from "../exit.ts";
 import { outputOption } from "../global-options.ts";
-import { oneLine, Output, type OutputFlags } from "../output.ts";
+import { Output, type OutputFlags } from "../output.ts";
 import { integerParser } from "../argument-parsers.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../../server/config/config.ts";
 import { runOffline } from "../offline-command.ts";
 import type { Loss, RecoverOptions } from "../../server/offline/recover.ts";
-import { quote } from "../../lib/text.ts";
+import { oneLine, quote } from "../../lib/text.ts";
 
 const NOTES = `
 Use this only if a majority of the nodes is lost permanently; otherwise restart the missing nodes.

@@ -6,10 +6,11 @@ import { isTransient, QuorateError } from "../../client/error.ts";
 import { LinkedController } from "../../client/linked-controller.ts";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { interruptible } from "../exit.ts";
-import { oneLine, Output } from "../output.ts";
+import { Output } from "../output.ts";
 import { sessionAction, type Session, withCommonOptions } from "../session.ts";
 import { type Overview, printOverview } from "../top-screen.ts";
 import { printTraffic } from "../top-traffic.ts";
+import { oneLine } from "../../lib/text.ts";
 
 const REDRAW_MS = 1_000;
 /** The longest wait for a redraw, so that a hanging node does not freeze the screen for long. */

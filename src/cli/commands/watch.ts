@@ -13,7 +13,6 @@ import {
   truncate,
   entryToJson,
   keyToJson,
-  oneLine,
   type Output,
   displayKey,
   displayValue,
@@ -23,6 +22,7 @@ import {
 import { CommandError, EXIT, EXIT_CODES, interruptible } from "../exit.ts";
 import { readEventKinds, readName, integerParser } from "../argument-parsers.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "../session.ts";
+import { oneLine } from "../../lib/text.ts";
 
 interface WatchFlags extends CommonOptions {
   readonly prefix?: string;

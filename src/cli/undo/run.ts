@@ -16,13 +16,14 @@ import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { historyAt } from "../history.ts";
 import { isConfirmed } from "../input.ts";
 import { nodeBefore } from "../older-node.ts";
-import { displayValue, Output, oneLine, valueToJson } from "../output.ts";
+import { displayValue, Output, valueToJson } from "../output.ts";
 import { Progress } from "../progress.ts";
 import type { Session } from "../session.ts";
 import { pluralize } from "../units.ts";
 import type { Selection } from "./command-line.ts";
 import { saveSteps } from "./saved-steps.ts";
 import { openSource, type Source, type SourceFlags } from "./sources.ts";
+import { oneLine } from "../../lib/text.ts";
 
 export interface UndoFlags extends SourceFlags {
   readonly dryRun?: boolean;

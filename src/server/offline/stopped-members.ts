@@ -26,6 +26,7 @@ import { nodeDirectoryOf, unfinishedSwapError } from "../bootstrap/directory/dat
 import { isDirectory, memberPathsOf } from "../bootstrap/directory/member-directory.ts";
 import { isSwapUnfinished } from "../bootstrap/swap/status.ts";
 import { withLockedDisk } from "../bootstrap/offline-disk.ts";
+import { isRecovering } from "../../core/raft/recovering.ts";
 
 export interface StoppedMember {
   readonly dataDir: string;
@@ -101,8 +102,8 @@ function uncheckedVoters({ configuration }: StoppedMember, members: readonly Sto
 export function hasCompleteLog(configuration: Configuration, identity: NodeIdentity): boolean {
   const { id, incarnation, since } = identity;
   const listed = memberOf(configuration, id);
-  if (listed === undefined || since === null) return false;
-  return ["", incarnation].includes(listed.incarnation) || since > listed.epoch;
+  if (listed === undefined || isRecovering(identity)) return false;
+  return ["", incarnation].includes(listed.incarnation) || (since ?? 0) > listed.epoch;
 }
 
 interface OpenMember {

@@ -10,7 +10,7 @@ import type { Key } from "./key.ts";
 import type { KeyIndex } from "./key-index.ts";
 import type { IncrementalRead } from "./range.ts";
 import { NO_ROW, type Row } from "./row-pages.ts";
-import { inSlices, sortByKey } from "./row-sort.ts";
+import { visitRows, sortByKey } from "./row-sort.ts";
 import type { NewVersion, Rows } from "./rows.ts";
 import type { LeaseId, LiveVersion } from "./version.ts";
 import { VersionTree } from "./version-tree.ts";
@@ -78,10 +78,10 @@ export class BulkLoad {
   *finish(onLeased: (lease: LeaseId, key: Key) => void): IncrementalRead<void> {
     const { rows, index } = this.target;
     const order = new Int32Array(rows.pages.count);
-    yield* inSlices(order, (_, at) => void (order[at] = at + 1));
+    yield* visitRows(order, (_, at) => void (order[at] = at + 1));
     const isRepeated = yield* sortByKey(rows, order);
     let newest = NO_ROW;
-    yield* inSlices(order, (row, at) => {
+    yield* visitRows(order, (row, at) => {
       newest = this.follow(newest, row);
       if (newest === NO_ROW || isRepeated(at + 1)) return;
       index.load(newest);
@@ -89,7 +89,7 @@ export class BulkLoad {
       if (lease !== undefined) onLeased(lease, rows.keyOf(newest));
       newest = NO_ROW;
     });
-    yield* inSlices(order.subarray(this.lastBase), (_, at) => this.record(this.lastBase + at + 1));
+    yield* visitRows(order.subarray(this.lastBase), (_, at) => this.record(this.lastBase + at + 1));
   }
 
   /** Links a row to the version before it. Returns the version to which the next one links. */

@@ -61,7 +61,7 @@ function* mergePairs(
     else codes[right] = leftCode === rightCode ? SAME_KEY : rightCode;
     return leftCode >= rightCode;
   };
-  yield* inSlices(order, (_, place) => {
+  yield* visitRows(order, (_, place) => {
     if (place === end) {
       left = place;
       right = middle = Math.min(left + width, order.length);
@@ -82,7 +82,7 @@ function codeAt(rows: Rows, row: Row, at: number): number {
 }
 
 /** Visits each row of a list, and yields after each slice. */
-export function* inSlices(
+export function* visitRows(
   order: Int32Array,
   visit: (row: Row, index: number) => void,
 ): IncrementalRead<void> {
