@@ -175,7 +175,7 @@ function checkContinuity(
   );
 }
 
-function isOnlyVoter(configuration: Configuration, id: NodeId | undefined): boolean {
+export function isOnlyVoter(configuration: Configuration, id: NodeId | undefined): boolean {
   return isQuorum(configuration, (voter) => voter === id);
 }
 

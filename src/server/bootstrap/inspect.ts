@@ -19,7 +19,7 @@ import { adviceFor } from "./diagnosis/advice.ts";
 import { type Action, decide, type NodeFacts } from "./diagnosis/decision.ts";
 import { readDirectory } from "./diagnosis/report.ts";
 import { nodeDirectoryOf } from "./directory/data-directory.ts";
-import { classifyNodeFiles, hasRunIn } from "./directory/file-names.ts";
+import { classifyNodeFiles } from "./directory/file-names.ts";
 
 /** A snapshot file without damage, and the revisions that it covers. */
 interface InspectedSnapshot extends SnapshotFile {
@@ -79,10 +79,11 @@ export function inspectDisk(disk: ReadableDisk, path: string): Inspection {
 /** Adds what a start does not need to the report: older snapshots, and the log that they cover. */
 function inspectOnce(disk: ReadableDisk, path: string): Inspection {
   const names = disk.list();
-  if (["none", "joining"].includes(classifyNodeFiles(names)) && !hasRunIn(names)) {
+  const report = readDirectory(disk);
+  // A damaged identity, or a log that was set aside, is reported even without other files.
+  if (!report.isDataDirectory && ["none", "joining"].includes(classifyNodeFiles(names))) {
     throw new StorageError(`${path} is not a node's data directory${etcdHintFor(path)}`);
   }
-  const report = readDirectory(disk);
   const { identity, configuration, damage, saved, stranded, last } = report;
   const problems: string[] = [];
   const snapshots: InspectedSnapshot[] = [];

@@ -21,7 +21,6 @@ import type { Config } from "../config/config.ts";
 import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
 import { nodeDirectoryOf } from "../bootstrap/directory/data-directory.ts";
 import { type DurableFiles, durableFiles } from "../bootstrap/directory/durable-files.ts";
-import { hasRunIn } from "../bootstrap/directory/file-names.ts";
 import { identityMatchesSettings, type IdentitySettings } from "../bootstrap/load-identity.ts";
 import { newClusterId } from "../bootstrap/cluster-ids.ts";
 import { newIncarnation } from "../bootstrap/local-identity.ts";
@@ -83,7 +82,7 @@ export async function recover(
   const path = nodeDirectoryOf(dataDir);
   return withLockedDisk(path, async (disk) => {
     const report = readDirectory(disk, config.name);
-    const id = checkSurvivor(report, disk, config);
+    const id = checkSurvivor(report, config);
     const old = report.identity;
     const kept = report.isSalvaged
       ? acceptDamage(report, dataDir, options)
@@ -151,7 +150,7 @@ function acceptDamage(
 function truncateFrom(saved: SavedState, index: number | undefined): SavedState {
   if (index === undefined) return saved;
   const { snapshot, base, entries } = saved;
-  const last = (entries.at(-1) ?? base).index;
+  const last = lastOf(saved).index;
   if (index > last) {
     throw new StorageError(
       `there is no entry ${index}, as this log ends with entry ${last}: use a node that has ` +
@@ -219,10 +218,10 @@ function singleMemberIdentity(id: NodeId, report: DirectoryReport, at: Index): N
 const SURVIVOR_HINT = "use the --data-dir of a surviving node";
 
 /** Returns the id of the node. */
-function checkSurvivor(report: DirectoryReport, disk: Disk, config: Settings): NodeId {
+function checkSurvivor(report: DirectoryReport, config: Settings): NodeId {
   const { dataDir, name } = config;
   const { id, identity, last } = report;
-  if (identity === null ? !hasRunIn(disk.list()) : !identity.joined && last.index === 0) {
+  if (!report.isDataDirectory || (identity?.joined === false && last.index === 0)) {
     throw new StorageError(`${dataDir} is not a node's data directory: ${SURVIVOR_HINT}`);
   }
   if (id === null) {
@@ -275,15 +274,12 @@ function lower<N extends number>(number: N, max: N): N {
 }
 
 /** The configuration entry that makes this node the only member, in a new term. */
-function recoveryEntry(
-  { hardState, snapshot, base, entries }: SavedState,
-  { bootstrap }: NodeIdentity,
-): Entry {
-  const last = entries.at(-1);
+function recoveryEntry(saved: SavedState, { bootstrap }: NodeIdentity): Entry {
+  const { hardState, snapshot, entries } = saved;
   return makeEntry({
-    index: asIndex((last ?? base).index + 1),
+    index: asIndex(lastOf(saved).index + 1),
     term: asTerm(hardState.term + 1),
-    time: last?.time ?? snapshot?.time ?? (0 as ClusterTime),
+    time: entries.at(-1)?.time ?? snapshot?.time ?? (0 as ClusterTime),
     kind: "config",
     data: encodeConfiguration(bootstrap),
   });

@@ -20,7 +20,6 @@ import { StorageError } from "../../core/storage/storage-error.ts";
 import { adviceFor } from "../bootstrap/diagnosis/advice.ts";
 import { decide } from "../bootstrap/diagnosis/decision.ts";
 import { isLater, readDirectory } from "../bootstrap/diagnosis/report.ts";
-import { hasRunIn } from "../bootstrap/directory/file-names.ts";
 import { checkIsDirectory } from "../bootstrap/inspect.ts";
 import { nodeDirectoryOf, unfinishedSwapError } from "../bootstrap/directory/data-directory.ts";
 import { isDirectory, memberPathsOf } from "../bootstrap/directory/member-directory.ts";
@@ -134,7 +133,7 @@ function withMember<Result>(dataDir: string, read: (opened: OpenMember) => Resul
 function openMember(disk: Disk, dataDir: string): OpenMember {
   const report = readDirectory(disk);
   const { identity, configuration, last, damage, saved, snapshotName } = report;
-  if (damage !== null && (identity !== null || hasRunIn(disk.list())))
+  if (damage !== null && report.isDataDirectory)
     throw new StorageError(
       `${damage}. Leave it out, or repair it. ${adviceFor(report, decide(report), dataDir)}`,
     );

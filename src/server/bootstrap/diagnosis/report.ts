@@ -13,15 +13,18 @@ import type { SavedState } from "../../../core/raft/options.ts";
 import type { Configuration, NodeId, Position } from "../../../core/raft/types.ts";
 import type { ReadableDisk } from "../../../core/storage/disk.ts";
 import { requireLog } from "../../../core/storage/end-marker.ts";
-import { readStorage } from "../../../core/storage/open.ts";
+import { isOnlyVoter, readStorage } from "../../../core/storage/open.ts";
 import { salvage, type Salvaged } from "../../../core/storage/salvage.ts";
 import { DamageError } from "../../../core/storage/storage-error.ts";
 import { LAYOUT_FILE } from "../directory/member-directory.ts";
 import type { NodeFacts } from "./decision.ts";
+import { hasRunIn } from "../directory/file-names.ts";
 
 export interface DirectoryReport extends NodeFacts, Salvaged {
   /** Whether the log differs from the one that a start would load. */
   readonly isSalvaged: boolean;
+  /** Whether it has a readable identity, or files that only a running node writes. */
+  readonly isDataDirectory: boolean;
 }
 
 /**
@@ -56,6 +59,7 @@ export function readDirectory(disk: ReadableDisk, name: NodeId | null = null): D
     isQuarantined: names.includes(QUARANTINE_FILE),
     isEtcd: names.includes(LAYOUT_FILE),
     isSalvaged: log !== intact,
+    isDataDirectory: identity !== null || hasRunIn(names),
   };
 }
 
@@ -86,8 +90,8 @@ function newestLog(
     // `quorate recover` replaces even committed entries, by a configuration at the node's epoch.
     if ([...saved.entries].some((it) => it.index === epoch && it.kind !== "config")) return false;
     const { configuration } = newestConfiguration({ saved, stranded: [] }, identity);
-    const voters = [...(configuration?.voters ?? []), ...(configuration?.outgoing ?? [])];
-    return lastOf(saved).index <= committed || voters.join() === identity?.id;
+    const isAlone = configuration !== null && isOnlyVoter(configuration, identity?.id);
+    return lastOf(saved).index <= committed || isAlone;
   };
   const log = intact ?? salvage(disk, { isFinal, suffix: "" });
   if (identity === null || (identity.since ?? Infinity) <= lastOf(log.saved).index) return log;
