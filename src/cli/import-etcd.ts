@@ -2,7 +2,7 @@
 import { type Command, Option } from "commander";
 import { parseEndpoint, withScheme } from "../client/endpoint.ts";
 import type { TlsOptions } from "../client/tls-options.ts";
-import { CommandError, EXIT_CODES } from "./exit.ts";
+import { EXIT_CODES } from "./exit.ts";
 import { resolveUserAndPassword } from "./credentials.ts";
 import { readEndpoints } from "./argument-parsers.ts";
 import { type CommonOptions, sessionAction, type Session, withCommonOptions } from "./session.ts";
@@ -78,11 +78,6 @@ async function run(session: Session, flags: ImportFlags): Promise<void> {
 /** Reads the TLS files for etcd; `shared` has the defaults. Throws CommandError or InputError. */
 function sourceTls(flags: ImportFlags, shared: TlsOptions): TlsOptions {
   const { fromCacert: cacert = "", fromCert: cert = "", fromKey: key = "" } = flags;
-  try {
-    const own = readTlsFiles({ cacert, cert, key });
-    return { ca: own.ca ?? shared.ca, cert: own.cert ?? shared.cert, key: own.key ?? shared.key };
-  } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
-    throw new CommandError(error.message.replaceAll("--", "--from-"), error.exitCode);
-  }
+  const own = readTlsFiles({ cacert, cert, key }, "--from-");
+  return { ca: own.ca ?? shared.ca, cert: own.cert ?? shared.cert, key: own.key ?? shared.key };
 }

@@ -33,7 +33,7 @@ import { addUserCommands } from "./commands/user.ts";
 import { normalizeVariables, variableWarnings } from "./variables.ts";
 import { addWatchCommand } from "./commands/watch.ts";
 import { formatChoices } from "./choices.ts";
-import { AmbiguousArgumentError } from "../lib/operator-error.ts";
+import { AmbiguousArgumentError, OperatorError } from "../lib/operator-error.ts";
 import { InputError } from "../lib/input-error.ts";
 import { addEtcdCommand, etcdArguments, runAsEtcd } from "./commands/etcd.ts";
 import { addEtcdSnapshotCommand } from "./commands/etcd-snapshot.ts";
@@ -42,6 +42,8 @@ import { addRecoverCommand } from "./commands/recover.ts";
 import { addRestoreCommand } from "./commands/restore.ts";
 import { addServeCommand } from "./commands/serve.ts";
 import { oneLine } from "../lib/text.ts";
+import { StorageError } from "../core/storage/storage-error.ts";
+import { withLocalTimes } from "./times.ts";
 
 const COMMANDS = [
   addServeCommand,
@@ -113,9 +115,8 @@ export async function runCommandLine(): Promise<void> {
     // A misspelled variable may be the cause.
     if (error instanceof InputError) warnings.forEach(warn);
     process.exitCode = exitCodeOf(error);
-    const { cause } = error as Error;
-    if (cause instanceof AmbiguousArgumentError)
-      process.stderr.write(formatChoices(process.argv.slice(2), cause.ambiguity));
+    if (error instanceof AmbiguousArgumentError)
+      process.stderr.write(formatChoices(process.argv.slice(2), error.ambiguity));
   }
 }
 
@@ -128,6 +129,9 @@ function exitCodeOf(error: unknown): number {
   // Exits immediately, because unread output would keep the process alive.
   if (error instanceof Interrupted) process.exit(error.exitCode);
   if (error instanceof CommandError) return fail(error.message, error.exitCode);
+  if (error instanceof OperatorError || error instanceof StorageError) {
+    return fail(withLocalTimes(error.message), EXIT.failed);
+  }
   if ((error as NodeJS.ErrnoException).syscall === "uv_cwd") {
     return fail("the working directory cannot be read: change to another one", EXIT.usage);
   }

@@ -27,10 +27,12 @@ export function tlsOptions(): readonly Option[] {
   ].map((option) => option.env(VARIABLES[option.name() as keyof typeof VARIABLES]));
 }
 
-/** Reads and validates the PEM files. Throws CommandError or InputError. */
-export function readTlsFiles({ cacert, cert, key }: TlsFlags): TlsOptions {
+/** Reads and validates the PEM files of flags with `prefix`. Throws CommandError or InputError. */
+export function readTlsFiles({ cacert, cert, key }: TlsFlags, prefix = "--"): TlsOptions {
   if (Boolean(cert) !== Boolean(key)) {
-    const missing = cert ? "--cert needs its private key: add --key" : "--key needs --cert";
+    const missing = cert
+      ? `${prefix}cert needs its private key: add ${prefix}key`
+      : `${prefix}key needs ${prefix}cert`;
     throw new CommandError(missing, EXIT.usage);
   }
   const options = { ca: read(cacert), cert: read(cert), key: read(key, "key") };
@@ -38,7 +40,8 @@ export function readTlsFiles({ cacert, cert, key }: TlsFlags): TlsOptions {
     secureContextOf(options);
   } catch (error) {
     if (!(error instanceof TypeError)) throw error;
-    throw new CommandError(`check --cacert, --cert and --key: ${error.message}`, EXIT.usage);
+    const flags = `${prefix}cacert, ${prefix}cert and ${prefix}key`;
+    throw new CommandError(`check ${flags}: ${error.message}`, EXIT.usage);
   }
   return options;
 }

@@ -49,9 +49,7 @@ export async function runAsEtcd(args: readonly string[], program: Command): Prom
   }
   // Scripts and audit tools find etcd with `ps -C etcd`, and read its flags there.
   if (isNamedEtcd(process)) setProcessName("etcd", args);
-  const { readInput, translate, withEtcdFlags } = await import(
-    "../../server/config/etcd/translate.ts"
-  );
+  const { readInput, translate } = await import("../../server/config/etcd/translate.ts");
   const { config, warnings } = translate(await readInput(flags, process.env), process.env);
-  await start(config, [...warnings, ...variableWarnings(program, process.env)], withEtcdFlags);
+  await start(config, [...warnings, ...variableWarnings(program, process.env)]);
 }

@@ -44,15 +44,8 @@ export function addServeCommand(program: Command): void {
     });
 }
 
-/**
- * Runs a node until it is stopped. `reword` adapts the message of a failed start to the flags that
- * the operator uses. Rejects with InputError before anything is opened.
- */
-export async function start(
-  config: Config,
-  warnings: readonly string[],
-  reword = (message: string) => message,
-): Promise<never> {
+/** Runs a node until it is stopped. Rejects with InputError before anything is opened. */
+export async function start(config: Config, warnings: readonly string[]): Promise<never> {
   const { clients, peers } = portsWithTls(config);
   const hasTls = clients || peers;
   // Under systemd, SIGHUP means reload rather than a terminal hangup.
@@ -68,6 +61,7 @@ export async function start(
       import("../../server/insecure-ports.ts"),
       import("../../server/serve.ts"),
     ]);
+  const { withFlagsOf } = await import("../../server/config/etcd/translate.ts");
   const confirmOpenPorts = ports.checkInsecurePorts(config);
   // Node.js otherwise writes NODE_COMPILE_CACHE at exit, which a killed node never reaches.
   flushCompileCache();
@@ -83,7 +77,7 @@ export async function start(
   for (const warning of warnings) log.warn(warning);
   const begin = (signal: AbortSignal) => {
     return serve({ config, log, signal, confirmOpenPorts }).catch((error: unknown) => {
-      if (error instanceof OperatorError) error.message = reword(error.message);
+      if (error instanceof OperatorError) error.message = withFlagsOf(config, error.message);
       throw error;
     });
   };

@@ -62,7 +62,7 @@ const REASONS: Readonly<Record<Exclude<StepResult, "done">, string>> = {
   too_large: "its value is too large for this cluster",
 };
 
-/** Returns the exit code. Rejects with CommandError, Interrupted or QuorateError. */
+/** Returns the exit code. Rejects with CommandError, Interrupted, OperatorError or QuorateError. */
 export async function undo(
   session: Session,
   selection: UndoSelection,

@@ -8,7 +8,6 @@ import { type Page, runToCompletion } from "../../core/kv/mvcc/range.ts";
 import type { KeyValue, LeaseId } from "../../core/kv/mvcc/version.ts";
 import { byteString } from "../../lib/bytes.ts";
 import { formatTime } from "../../lib/time.nodejs.ts";
-import { OperatorError } from "../../lib/operator-error.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { historyAt } from "../history.ts";
 import type { Session } from "../session.ts";
@@ -35,7 +34,7 @@ const CACHED_LEASES_MAX = 10_000;
 const PAGE_KEYS = 1_000;
 const PAGE_BYTES = 2 * 1024 * 1024;
 
-/** Rejects with CommandError or QuorateError. */
+/** Rejects with CommandError, OperatorError or QuorateError. */
 export async function openSource(
   { caller, warn }: Pick<Session, "caller" | "warn">,
   send: Send,
@@ -46,18 +45,13 @@ export async function openSource(
     const label = labelOf(revision, time === null ? null : Date.parse(time));
     return { revision, time, label, keys: (target) => keysAt(send, { ...target, revision }) };
   }
-  try {
-    // A location may have the backups of several clusters.
-    const { cluster_id: cluster } = (await send("GET", "/v1/cluster")) as { cluster_id: string };
-    const past = await readStore(from, to, { identityFile: identity, cluster, onWarning: warn });
-    const { revision, time, file } = past;
-    const label = `${labelOf(revision, time)} from ${file}`;
-    const written = time === null ? null : formatTime(time);
-    return { revision, time: written, label, keys: (target) => keysOf(past, target, send) };
-  } catch (error) {
-    if (!(error instanceof OperatorError)) throw error;
-    throw new CommandError(withLocalTimes(error.message), EXIT.failed, { cause: error });
-  }
+  // A location may have the backups of several clusters.
+  const { cluster_id: cluster } = (await send("GET", "/v1/cluster")) as { cluster_id: string };
+  const past = await readStore(from, to, { identityFile: identity, cluster, onWarning: warn });
+  const { revision, time, file } = past;
+  const label = `${labelOf(revision, time)} from ${file}`;
+  const written = time === null ? null : formatTime(time);
+  return { revision, time: written, label, keys: (target) => keysOf(past, target, send) };
 }
 
 function suggestBackup(error: unknown): never {
