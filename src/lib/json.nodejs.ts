@@ -1,4 +1,4 @@
-/** Parses JSON that a person wrote, and explains syntax errors. */
+/** Parses JSON, and explains the syntax errors in text that a person wrote. */
 import { InputError } from "./input-error.ts";
 import { lineAt } from "./text.nodejs.ts";
 
@@ -9,6 +9,15 @@ export function parseJson(text: string, source: string): unknown {
   } catch (cause) {
     const { line, why } = jsonProblem(text, cause);
     throw new InputError(`${source} is not JSON (line ${line}): ${why}`, { cause });
+  }
+}
+
+/** Returns null if the text is not JSON, so that a schema rejects it like any other wrong value. */
+export function jsonOrNull(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return null;
   }
 }
 

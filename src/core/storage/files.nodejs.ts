@@ -29,15 +29,16 @@ type Failure = Error | null;
 export function makePrivate(path: string): void {
   const first = mkdirSync(path, { recursive: true, mode: 0o700 });
   for (let made = path; first !== undefined && made.length >= first.length; made = dirname(made)) {
-    syncDirectory(dirname(made));
+    syncPath(dirname(made));
   }
   const { mode, uid } = statSync(path);
   if ((mode & 0o077) !== 0 && uid === process.getuid?.()) chmodSync(path, 0o700);
   accessSync(path, constants.R_OK | constants.W_OK | constants.X_OK);
 }
 
-function syncDirectory(directory: string): void {
-  const fd = openSync(directory, "r");
+/** Makes a file, or the entries of a directory, durable. Blocks until then. */
+export function syncPath(path: string): void {
+  const fd = openSync(path, "r");
   try {
     fsyncSync(fd);
   } finally {

@@ -89,7 +89,7 @@ export class EtcdDatabase {
 
   /**
    * A SHA-256 of everything that `chunks` depends on. It does not depend on the layout of the
-   * file.
+   * file. Version 0.2.0 stored it with each conversion, so it must not change.
    */
   *digest(): Steps<Buffer> {
     const { keys, auth, bolt } = this;

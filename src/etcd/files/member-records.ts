@@ -4,6 +4,7 @@ import { MalformedError } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/crc32c.ts";
 import { DecodedMessage } from "./protobuf.ts";
 import { type ConfState, decodeConfState, Entry } from "./wal.ts";
+import { jsonOrNull } from "../../lib/json.nodejs.ts";
 
 export interface EtcdMember {
   readonly id: bigint;
@@ -108,7 +109,7 @@ export function decodeRaftSnapshot(file: Uint8Array): RaftSnapshot {
     throw new MalformedError("the checksum of a .snap file is wrong");
   }
   const snapshot = envelope.message(2);
-  const store = v2StoreJson.safeParse(parseJson(textOf(snapshot.bytes(1)))).data?.Root.Children;
+  const store = v2StoreJson.safeParse(jsonOrNull(textOf(snapshot.bytes(1)))).data?.Root.Children;
   const children = (name: string) => Object.entries(store?.[0]?.Children?.[name]?.Children ?? {});
   const members = children("members").map(([hex, { Children: parts }]) => {
     const { name, clientUrls } = decodeMember(parseId(hex), parts?.["attributes"]?.Value ?? "{}");
@@ -130,7 +131,7 @@ export function decodeMember(id: bigint, json: string): EtcdMember {
 }
 
 function parseMember(id: bigint, json: string): z.output<typeof memberJson> {
-  const { data } = memberJson.safeParse(parseJson(json));
+  const { data } = memberJson.safeParse(jsonOrNull(json));
   if (data === undefined) throw new MalformedError(`the record of member ${id.toString(16)}`);
   return data;
 }
@@ -142,13 +143,4 @@ function parseId(hex: string): bigint {
 
 function textOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString();
-}
-
-/** Returns null if the text is not JSON. */
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return null;
-  }
 }

@@ -17,6 +17,7 @@ import { JoinErrorLog } from "./join-errors.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import type { Log } from "../process/log.ts";
 import { JOIN_FILE } from "./directory/file-names.ts";
+import { jsonOrNull } from "../../lib/json.nodejs.ts";
 
 /** The time between two rounds of asking all members. */
 const RETRY_INTERVAL_MS = 500;
@@ -142,7 +143,7 @@ export async function fetchCluster(
   const timeoutMs = timeoutsFor(options.electionMs).peerMs;
   const response = await request(`${url}/v1/cluster`, { ...options, timeoutMs });
   if (response.type === "later") return null;
-  return clusterSchema.safeParse(jsonOf(response.text)).data ?? null;
+  return clusterSchema.safeParse(jsonOrNull(response.text)).data ?? null;
 }
 
 function allRemovedError(urls: readonly string[]): OperatorError {
@@ -174,7 +175,7 @@ async function requestJoin(url: string, context: JoinContext): Promise<Attempt> 
   const response = await request(`${url}/v1/cluster/members`, context, fields);
   if (response.type === "later") return response;
   if (response.status < 400) return settled("taken", parseClusterResponse(url, response.text));
-  const parsed = errorSchema.safeParse(jsonOf(response.text));
+  const parsed = errorSchema.safeParse(jsonOrNull(response.text));
   if (!parsed.success) return { type: "later", why: unexpectedResponseMessage(response.status) };
   const { error: why, code, retryable } = parsed.data;
   if (code === "MEMBER_REMOVED") return { type: "removed", why };
@@ -254,18 +255,9 @@ async function request(
 }
 
 function parseClusterResponse(url: string, text: string): ClusterResponse {
-  const parsed = clusterSchema.safeParse(jsonOf(text));
+  const parsed = clusterSchema.safeParse(jsonOrNull(text));
   if (parsed.success) return parsed.data;
   throw new OperatorError(`${url} is not a member of a Quorate cluster: its response is invalid`);
-}
-
-function jsonOf(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    // Null fails every schema, so invalid JSON is treated as an invalid response.
-    return null;
-  }
 }
 
 /**

@@ -19,6 +19,7 @@ import { classifyNodeFiles } from "./file-names.ts";
 import { readLegacyConversion, ORIGIN_FILE } from "./legacy-conversion.ts";
 import type { DirectoryContents } from "./startup-decision.ts";
 import { isSwapUnfinished } from "../swap/status.ts";
+import { jsonOrNull } from "../../../lib/json.nodejs.ts";
 
 const layoutSchema = z.object({ version: z.int().min(2) });
 
@@ -53,12 +54,9 @@ export async function describeDirectory(
 /** The layout version, or null if etcd has not been retired. Throws StorageError on damage. */
 export function readLayoutVersion({ layoutFile }: MemberPaths): number | null {
   if (!existsSync(layoutFile)) return null;
-  const text = readFileSync(layoutFile, "utf8");
-  try {
-    return layoutSchema.parse(JSON.parse(text)).version;
-  } catch (cause) {
-    throw new StorageError(`${layoutFile} is damaged: remove it, and start again`, { cause });
-  }
+  const { data } = layoutSchema.safeParse(jsonOrNull(readFileSync(layoutFile, "utf8")));
+  if (data !== undefined) return data.version;
+  throw new StorageError(`${layoutFile} is damaged: remove it, and start again`);
 }
 
 function etcdDataIn(paths: MemberPaths): DirectoryContents["etcd"] {

@@ -1,16 +1,7 @@
 /** File operations that are durable when they return. Tests wrap them to simulate crashes. */
-import {
-  closeSync,
-  copyFileSync,
-  existsSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
+import { syncPath } from "../../../core/storage/files.nodejs.ts";
 
 export interface DurableFiles {
   /** Does nothing if the directory exists. Its parent must exist. */
@@ -48,14 +39,7 @@ export const durableFiles: DurableFiles = {
 };
 
 function sync(...paths: readonly string[]): void {
-  for (const path of new Set(paths)) {
-    const fd = openSync(path, "r");
-    try {
-      fsyncSync(fd);
-    } finally {
-      closeSync(fd);
-    }
-  }
+  for (const path of new Set(paths)) syncPath(path);
 }
 
 /** Creates or replaces a file atomically. */

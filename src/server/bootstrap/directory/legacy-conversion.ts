@@ -2,7 +2,6 @@
  * Reads the record of a conversion by version 0.2.0. That version left etcd's data usable, so etcd
  * may have run on it since, or a restore may have replaced it.
  */
-import { createHash } from "node:crypto";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
@@ -10,7 +9,6 @@ import { embedsEtcdId } from "../../../service/cluster/member-ids.nodejs.ts";
 import { BoltReader } from "../../../etcd/files/bolt-reader.ts";
 import type { EtcdPaths } from "../../../etcd/files/data-dir.ts";
 import { EtcdDatabase } from "../../../etcd/files/database.ts";
-import { QUORATE_BUCKET, readQuorateBucket } from "../../../etcd/files/quorate-bucket.ts";
 import { inSlices, type OpenFile, openFile } from "../../../etcd/files/files.ts";
 import type { Steps } from "../../../etcd/files/key-scan.ts";
 import { UnsupportedError } from "../../../etcd/files/limit-violations.ts";
@@ -22,6 +20,7 @@ import { DamageError } from "../../../core/storage/storage-error.ts";
 import { type MemberPaths, listDirectory } from "./member-directory.ts";
 import { classifyNodeFiles } from "./file-names.ts";
 import type { LegacyConversion } from "./startup-decision.ts";
+import { jsonOrNull } from "../../../lib/json.nodejs.ts";
 
 export const ORIGIN_FILE = "etcd-origin.json";
 
@@ -37,7 +36,7 @@ export async function readLegacyConversion(
   const path = join(paths.dataDir, ORIGIN_FILE);
   if (!existsSync(path)) return null;
   if (!hasEtcdData) return "unchanged";
-  const origin = parseOrigin(readFileSync(path, "utf8"));
+  const origin = originSchema.safeParse(jsonOrNull(readFileSync(path, "utf8"))).data ?? null;
   if (!mayHaveServed(new ReadOnlyNodeDisk(paths.dataDir), origin)) return "unfinished";
   const file = openFile(paths.etcd.database);
   try {
@@ -47,15 +46,6 @@ export async function readLegacyConversion(
     throw error;
   } finally {
     file.close();
-  }
-}
-
-/** Returns null if the record is damaged. */
-function parseOrigin(text: string): Origin | null {
-  try {
-    return originSchema.parse(JSON.parse(text));
-  } catch {
-    return null;
   }
 }
 
@@ -80,26 +70,12 @@ function* compare(
   if (origin === null) return "changed";
   const version = `${new BoltReader(file).transaction} ${file.size} `;
   if (origin.stamp === `${version}${statSync(paths.database).mtimeMs}`) return "unchanged";
-  const hasSameData = (yield* legacyDigest(yield* EtcdDatabase.read(file))) === origin.digest;
+  const database = yield* EtcdDatabase.read(file);
+  const hasSameData = (yield* database.digest()).toString("hex") === origin.digest;
   // A copy of the directory differs only in its modification times.
   if (hasSameData && origin.stamp.startsWith(version)) return "unchanged";
   if (isFreshRestore(paths)) return "restored";
   return hasSameData ? "unchanged" : "changed";
-}
-
-/** The digest as version 0.2.0 computed it. It is a stored format, and must not change. */
-export function* legacyDigest({ keys, auth, leases, bolt }: EtcdDatabase): Steps<string> {
-  const hash = createHash("sha256");
-  const [member] = bolt.records("members");
-  const isFromQuorate = readQuorateBucket(bolt).revision > 0 && member === undefined;
-  hash.update(JSON.stringify([keys.revision, keys.compactRevision, auth, isFromQuorate]));
-  for (const { id, ttlMs, leftMs } of leases.values()) hash.update(`${id} ${ttlMs} ${leftMs},`);
-  for (const { stored } of keys.records()) {
-    hash.update(stored.key).update(stored.value);
-    yield stored.value.length;
-  }
-  for (const { key, value } of bolt.records(QUORATE_BUCKET)) hash.update(key).update(value);
-  return hash.digest("hex");
 }
 
 /** A restore writes one segment with a snapshot in term 1. The first election raises the term. */

@@ -8,6 +8,7 @@ import type { EtcdMember } from "../../../etcd/files/member-records.ts";
 import { isPlainName } from "../../../lib/text.ts";
 import type { ReadableDisk } from "../../../core/storage/disk.ts";
 import type { PeerHandlers } from "../../../net/peer/peer-calls.ts";
+import { jsonOrNull } from "../../../lib/json.nodejs.ts";
 
 export const SWAP_FILE = "etcd-swap.json";
 
@@ -100,11 +101,7 @@ export function encodeStatus(value: SwapStatus): Uint8Array {
 
 /** Returns null if the bytes are not a valid status. */
 export function decodeStatus(bytes: Uint8Array): SwapStatus | null {
-  try {
-    return status.parse(JSON.parse(Buffer.from(bytes).toString()));
-  } catch {
-    return null;
-  }
+  return status.safeParse(jsonOrNull(Buffer.from(bytes).toString())).data ?? null;
 }
 
 /** Returns null if the status file is missing or damaged. */

@@ -12,7 +12,6 @@ import { durableFiles } from "../directory/durable-files.ts";
 import type { EtcdSource } from "./etcd-source.ts";
 import { isDirectory, type MemberPaths } from "../directory/member-directory.ts";
 import { SUPERSEDED_DIRECTORY } from "../directory/migration.ts";
-import { legacyDigest } from "../directory/legacy-conversion.ts";
 
 export interface UnservedConversion {
   readonly identity: NodeIdentity;
@@ -32,13 +31,11 @@ export async function findUnservedConversion(
   const identity = isDirectory(path) ? readIdentity(folder) : null;
   if (identity === null || identity.joined) return null;
   // Version 0.2.0 derived the cluster id from the data and the members.
-  const digest = await inSlices(
-    legacyDigest(source.database),
-    source.progressOf("hashing the data"),
-  );
+  const digest = await inSlices(source.database.digest(), source.progressOf("hashing the data"));
   const { members, voters } = identity.bootstrap;
   const list = members.map(({ id, peerUrl }) => `${id}=${peerUrl}=${voters.includes(id)}`);
-  const cluster = clusterIdFromEtcdId(source.cluster.clusterId, `${digest} ${list.join()}`);
+  const salt = `${digest.toString("hex")} ${list.join()}`;
+  const cluster = clusterIdFromEtcdId(source.cluster.clusterId, salt);
   if (identity.cluster !== cluster) return null;
   const reinstate = () => {
     for (const name of [...folder.list().filter((each) => each !== IDENTITY_FILE), IDENTITY_FILE]) {
