@@ -89,8 +89,8 @@ export function readEventKinds(text: string): readonly WatchEventKind[] {
   throw new InvalidArgumentError("Use put, delete and expire, separated by commas.");
 }
 
-export function keyArgument(about?: string): Argument {
-  return new Argument("<key>", about).argParser(readName);
+export function keyArgument(): Argument {
+  return new Argument("<key>").argParser(readName);
 }
 
 export function endpointsOption(): Option {

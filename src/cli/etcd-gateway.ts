@@ -49,7 +49,6 @@ export interface GatewayEvent {
 }
 
 export interface WatchMessage {
-  readonly header?: { readonly revision?: string };
   readonly canceled?: boolean;
   readonly cancel_reason?: string;
   readonly compact_revision?: string;

@@ -1,6 +1,6 @@
 /** Formats the output of commands: by default, text at a terminal and JSON in a pipe. */
 import { oneLine } from "../lib/text.ts";
-import { Buffer } from "node:buffer";
+import { Buffer, isUtf8 } from "node:buffer";
 import { styleText } from "node:util";
 import type { Entry, NamedKey } from "../client/index.ts";
 import { formatTimeLeft } from "./units.ts";
@@ -177,11 +177,7 @@ export function valueToJson(bytes: Uint8Array): { value: string; encoding?: "bas
 
 /** Decodes UTF-8. Returns null if the bytes are invalid. */
 export function decodeUtf8(bytes: Uint8Array): string | null {
-  try {
-    return new TextDecoder("utf8", { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    return null;
-  }
+  return isUtf8(bytes) ? Buffer.from(bytes).toString() : null;
 }
 
 /** Formats an entry as a list item. `ttl` adds the remaining TTL, which JSON always includes. */

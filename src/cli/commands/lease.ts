@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import type { LeaseState } from "../../client/index.ts";
 import { interruptible } from "../exit.ts";
 import { readLeaseId, readTtl, formatExactDuration } from "../argument-parsers.ts";
-import { sessionAction, type Session, warnIfEmpty, withExamples } from "../session.ts";
+import { addSubcommand, type Session, sessionAction, warnIfEmpty } from "../session.ts";
 import { formatTimeLeft } from "../units.ts";
 import { oneLine } from "../../lib/text.ts";
 
@@ -20,25 +20,21 @@ Examples:
   quorate put members/ann here --lease 7
   quorate lease keep-alive 7`,
     );
-  const grantCommand = lease
-    .command("grant")
-    .description("Grant a new lease.")
-    .argument("<ttl>", "time to live, such as 30s", readTtl);
-  withExamples(grantCommand, "quorate lease grant 30s").action(sessionAction("write", grant));
-  const listCommand = lease
-    .command("list")
+  addSubcommand(lease, "grant", ["Grant a new lease.", "grant 30s"])
+    .argument("<ttl>", "time to live, such as 30s", readTtl)
+    .action(sessionAction("write", grant));
+  addSubcommand(lease, "list", ["List all leases. Those created by put --ttl come last.", "list"])
     .alias("ls")
-    .description("List all leases. Those created by put --ttl come last.");
-  withExamples(listCommand, "quorate lease list").action(sessionAction("read", list));
+    .action(sessionAction("read", list));
   for (const [name, about, purpose, work] of [
     ["renew", "Restart the time to live of a lease.", "write", renew],
     ["revoke", "Revoke a lease and delete its keys.", "write", revoke],
     ["get", "Show a lease and its keys.", "read", show],
     ["keep-alive", "Renew a lease until Ctrl-C.", "read", keepAlive],
   ] as const) {
-    const command = lease.command(name).description(about);
-    command.argument("<id>", "the lease ID", readLeaseId);
-    withExamples(command, `quorate lease ${name} 7`).action(sessionAction(purpose, work));
+    addSubcommand(lease, name, [about, `${name} 7`])
+      .argument("<id>", "the lease ID", readLeaseId)
+      .action(sessionAction(purpose, work));
   }
 }
 

@@ -5,7 +5,7 @@ import { replaceMember } from "../member-replacement.ts";
 import { noLeaderError } from "../no-leader.ts";
 import type { ListItem } from "../output.ts";
 import { readMember, readUrl } from "../argument-parsers.ts";
-import { sessionAction, type Session, withExamples } from "../session.ts";
+import { addSubcommand, type Session, sessionAction, withExamples } from "../session.ts";
 import { formatDuration } from "../units.ts";
 
 /** A subcommand that changes the membership and has no options of its own. */
@@ -40,10 +40,8 @@ Examples:
   quorate member remove n4`,
     );
   addMemberAdd(member);
-  const listCommand = member
-    .command("list")
-    .description("List the members with their replication lag.");
-  withExamples(listCommand, "quorate member list").action(sessionAction("read", list));
+  const lists = "List the members with their replication lag.";
+  addSubcommand(member, "list", [lists, "list"]).action(sessionAction("read", list));
   for (const each of changes) addChange(member, each);
 }
 

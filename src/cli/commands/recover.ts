@@ -7,7 +7,8 @@ import { integerParser } from "../argument-parsers.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../../server/config/config.ts";
 import { runOffline } from "../offline-command.ts";
 import type { Loss, RecoverOptions } from "../../server/offline/recover.ts";
-import { oneLine, quote } from "../../lib/text.ts";
+import { quote } from "../../lib/text.ts";
+import { warn } from "../session.ts";
 
 const NOTES = `
 Use this only if a majority of the nodes is lost permanently; otherwise restart the missing nodes.
@@ -52,7 +53,7 @@ function recoverAndPrint(config: Config, { beforeEntry, ...flags }: Flags): Prom
     const { recover } = await import("../../server/offline/recover.ts");
     const { printDirectoryReport } = await import("../inspect-output.ts");
     const onLoss = (loss: Loss): void => {
-      process.stderr.write(`quorate: ${oneLine(lossMessage(loss))}\n`);
+      warn(lossMessage(loss));
       const report = { ...loss, identity: null, configuration: null, snapshots: [], problems: [] };
       const all = { from: 0, to: Infinity };
       printDirectoryReport(report, all, new Output(process.stderr, flags.output));
