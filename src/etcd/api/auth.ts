@@ -15,7 +15,8 @@ import {
 } from "../proto/etcd_pb.ts";
 import { Code, RpcError } from "../../net/grpc/status.ts";
 import { etcdError } from "./errors.ts";
-import { type FieldWriter, listResponse } from "./encoding.ts";
+import { listResponse } from "./encoding.ts";
+import type { FieldWriter } from "../files/protobuf.ts";
 import { FIRST_KEY } from "../../core/kv/mvcc/key.ts";
 
 /** The range end that means "all following keys". */

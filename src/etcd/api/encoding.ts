@@ -4,79 +4,38 @@
  *
  * Requests use the library's decoders, which take too little time to justify replacing them.
  */
-import { ByteWriter, type Uint64 } from "../../lib/bytes.ts";
-import {
-  storedValueBytes,
-  type KeyValue,
-  type LiveVersion,
-  type StoredValue,
-} from "../../core/kv/mvcc/version.ts";
+import { ByteWriter } from "../../lib/bytes.ts";
 import { PIECE_BYTES, INLINE_WORK_BYTES, WINDOW_BYTES } from "../../net/request/limits.ts";
 import { type LargeBody, piecePool } from "../../net/request/response-stream.ts";
+import {
+  type Entry,
+  entryFields,
+  type FieldEncoder,
+  type FieldWriter,
+  keyOnlyFields,
+  numberBytes,
+  ProtobufWriter,
+  Sizer,
+  varintBytes,
+} from "../files/protobuf.ts";
 
 /** A generator that measures a response's lists in slices, and returns the encoded message. */
 export type Encoding = Generator<undefined, Uint8Array | LargeBody, undefined>;
 
-/** Writes fields with numbers below 16. As in proto3, zero and empty values are omitted. */
-export interface FieldWriter {
-  number(field: number, value: Uint64): void;
-  /** A string value has one character per byte. */
-  bytes(field: number, value: StoredValue | string): void;
-  message<Item>(field: number, fields: FieldEncoder<Item>, item: Item): void;
-}
-
-/** Writes the fields of an item, in the order of their numbers. */
-export type FieldEncoder<Item> = (out: FieldWriter, item: Item) => void;
-
-const VARINT = 0;
-const LENGTH_DELIMITED = 2;
 /** Measuring this many items takes less than a millisecond. */
 const SLICE_ITEMS = 8_192;
 /** Enough for the fields of a response besides its lists. */
 const FIELDS_BYTES = 64;
 const NO_BYTES = new Uint8Array(0);
 
-/** Counts the bytes instead of writing them. */
-class Sizer implements FieldWriter {
-  size = 0;
-
-  number(_field: number, value: Uint64): void {
-    this.size += numberBytes(value);
-  }
-
-  bytes(_field: number, { length }: StoredValue | string): void {
-    if (length > 0) this.size += 1 + varintBytes(length) + length;
-  }
-
-  message<Item>(_field: number, fields: FieldEncoder<Item>, item: Item): void {
-    const before = this.size;
-    fields(this, item);
-    const length = this.size - before;
-    this.size += 1 + varintBytes(length);
-  }
-}
-
-function numberBytes(value: Uint64): number {
-  return value > 0 ? 1 + varintBytes(value) : 0;
-}
-
 function allocate(length: number): Uint8Array {
   return Buffer.allocUnsafe(length);
 }
 
-function varintBytes(value: Uint64): number {
-  if (typeof value === "bigint") return Math.ceil(value.toString(2).length / 7);
-  let count = 1;
-  for (let limit = 0x80; value >= limit; limit *= 0x80) count += 1;
-  return count;
-}
-
 type Part = () => Iterable<Uint8Array>;
 
-export class MessageWriter implements FieldWriter {
-  #out: ByteWriter;
-  readonly #sizer = new Sizer();
-  /** The output that precedes `#out`. Only a message with a long list has parts. */
+export class MessageWriter extends ProtobufWriter {
+  /** The output that precedes `out`. Only a message with a long list has parts. */
   readonly #parts: Part[] = [];
   #partsLength = 0;
   /**
@@ -87,36 +46,16 @@ export class MessageWriter implements FieldWriter {
 
   /** `buffer` is the initial buffer or its length. */
   constructor(buffer: Uint8Array | number = FIELDS_BYTES) {
-    this.#out = new ByteWriter(buffer, allocate);
+    super(new ByteWriter(buffer, allocate));
   }
 
   get length(): number {
-    return this.#partsLength + this.#out.length;
-  }
-
-  number(field: number, value: Uint64): void {
-    if (value <= 0) return;
-    this.#out.u8((field << 3) | VARINT);
-    this.#out.varint64(value);
-  }
-
-  bytes(field: number, value: StoredValue | string): void {
-    if (value.length === 0) return;
-    this.#out.u8((field << 3) | LENGTH_DELIMITED);
-    if (typeof value === "string") this.#out.sizedString(value);
-    else this.#out.sized(storedValueBytes(value));
-  }
-
-  message<Item>(field: number, fields: FieldEncoder<Item>, item: Item): void {
-    this.#sizer.size = 0;
-    fields(this.#sizer, item);
-    this.#begin(field, this.#sizer.size);
-    fields(this, item);
+    return this.#partsLength + this.out.length;
   }
 
   header(encodedIds: Uint8Array, revision: number, term: number): void {
-    this.#begin(1, encodedIds.length + numberBytes(revision) + numberBytes(term));
-    this.#out.bytes(encodedIds);
+    this.begin(1, encodedIds.length + numberBytes(revision) + numberBytes(term));
+    this.out.bytes(encodedIds);
     this.number(3, revision);
     this.number(4, term);
   }
@@ -135,7 +74,7 @@ export class MessageWriter implements FieldWriter {
     const { size } = sizer;
     if (size > INLINE_WORK_BYTES)
       return this.#add([() => piecesOf(items, element, size)], size, largest);
-    this.#out.reserve(size);
+    this.out.reserve(size);
     for (const item of items) element(this, item);
   }
 
@@ -145,15 +84,15 @@ export class MessageWriter implements FieldWriter {
    */
   nested(field: number, inner: MessageWriter, choice?: number): void {
     const { length } = inner;
-    if (choice !== undefined) this.#begin(field, 1 + varintBytes(length) + length);
-    this.#begin(choice ?? field, length);
+    if (choice !== undefined) this.begin(field, 1 + varintBytes(length) + length);
+    this.begin(choice ?? field, length);
     if (inner.#parts.length > 0) this.#add(inner.#parts, inner.#partsLength, inner.#heldBytes);
-    this.#out.bytes(inner.#out.finish());
+    this.out.bytes(inner.out.finish());
   }
 
   /** Returns the encoded message. Valid only if `list` was not used. */
   whole(): Uint8Array {
-    return this.#out.finish();
+    return this.out.finish();
   }
 
   finish(): Uint8Array | LargeBody {
@@ -170,18 +109,13 @@ export class MessageWriter implements FieldWriter {
     };
   }
 
-  #begin(field: number, length: number): void {
-    this.#out.u8((field << 3) | LENGTH_DELIMITED);
-    this.#out.varint(length);
-  }
-
   #add(parts: readonly Part[], length: number, heldBytes: number): void {
     const before = this.whole();
     if (before.length > 0) this.#parts.push(() => [before]);
     this.#parts.push(...parts);
     this.#partsLength += before.length + length;
     this.#heldBytes += before.length + heldBytes;
-    this.#out = new ByteWriter(FIELDS_BYTES, allocate);
+    this.out = new ByteWriter(FIELDS_BYTES, allocate);
   }
 }
 
@@ -245,28 +179,6 @@ export function* listResponse<Item>(
   const out = withHeader(header);
   if (items.length > 0) yield* out.list(items, element);
   return out.finish();
-}
-
-/** A key with its value, as a copy or as the stored version. */
-export type Entry = KeyValue | LiveVersion;
-
-/** Writes the fields of a KeyValue message. */
-export function entryFields(out: FieldWriter, entry: Entry): void {
-  metadataFields(out, entry);
-  out.bytes(5, "stored" in entry ? entry.stored : entry.value);
-  out.number(6, entry.lease ?? 0);
-}
-
-function keyOnlyFields(out: FieldWriter, entry: Entry): void {
-  metadataFields(out, entry);
-  out.number(6, entry.lease ?? 0);
-}
-
-function metadataFields(out: FieldWriter, entry: Entry): void {
-  out.bytes(1, entry.key);
-  out.number(2, entry.createRevision);
-  out.number(3, entry.modRevision);
-  out.number(4, entry.version);
 }
 
 /** Writes an entry as field 2, which most responses use for it. */

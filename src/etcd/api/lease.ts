@@ -14,7 +14,8 @@ import {
 } from "../proto/etcd_pb.ts";
 import { etcdError } from "./errors.ts";
 import { listMemoryBytes } from "../../net/request/limits.ts";
-import { type Encoding, type FieldWriter, listResponse, withHeader } from "./encoding.ts";
+import { type Encoding, listResponse, withHeader } from "./encoding.ts";
+import type { FieldWriter } from "../files/protobuf.ts";
 
 /** The TTL bounds of etcd's default settings, in seconds. */
 export const TTL_MIN = 2;

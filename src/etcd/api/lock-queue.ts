@@ -6,7 +6,7 @@ import type { Key } from "../../core/kv/mvcc/key.ts";
 import { keyFromBytes } from "../../core/kv/mvcc/key.ts";
 import { prefixRange } from "../../core/kv/mvcc/query.ts";
 import { oldestKeyQuery } from "../../service/locks/queues.ts";
-import type { Entry } from "./encoding.ts";
+import type { Entry } from "../files/protobuf.ts";
 import type { LeaseId } from "../../core/kv/mvcc/version.ts";
 import type { Watch } from "../../core/watch/hub.ts";
 import type { Selection } from "../../core/watch/selection.ts";

@@ -2,15 +2,14 @@
 import type { OperationResult, TxnResult } from "../../core/kv/commands/result.ts";
 import {
   type Encoding,
-  type Entry,
   entryElement,
-  entryFields,
   type Header,
   keyOnlyElement,
   type MessageWriter,
   withHeader,
   withRevision,
 } from "./encoding.ts";
+import { type Entry, entryFields } from "../files/protobuf.ts";
 
 type Writing = Generator<undefined, void>;
 

@@ -22,7 +22,8 @@ import {
 } from "../proto/etcd_pb.ts";
 import { asRpcError, etcdError, formatRpcError } from "./errors.ts";
 import { RpcError } from "../../net/grpc/status.ts";
-import { entryFields, type FieldWriter, MessageWriter, withHeader } from "./encoding.ts";
+import { MessageWriter, withHeader } from "./encoding.ts";
+import { entryFields, type FieldWriter } from "../files/protobuf.ts";
 
 type Response = MessageInitShape<typeof WatchResponseSchema>;
 

@@ -27,8 +27,8 @@ import { ByteReader, byteString, byteStringToBytes, MalformedError } from "../..
 import type { BoltReader } from "./bolt-reader.ts";
 import { type NewRecord, boltRecord } from "./bolt-writer.ts";
 import { type LimitViolations, quoteName } from "./limit-violations.ts";
-import { encodeFields, type Field, DecodedMessage } from "./protobuf.ts";
-import { uint64String } from "./records.ts";
+import { DecodedMessage, type FieldWriter } from "./protobuf.ts";
+import { messageRecord, uint64String } from "./records.ts";
 
 /** As a range end, this byte means no upper bound. As a range start, it means the first key. */
 const ZERO = "\0";
@@ -152,23 +152,23 @@ export function authRecordsOf({ isEnabled, revision }: AuthData): NewRecord[] {
 
 /** Encodes a user. A user without a bcrypt hash cannot sign in to etcd with a password. */
 export function userRecordOf({ name, passwordHash, roles }: User): NewRecord {
-  const fields: Field[] = [
-    [1, name],
-    [2, extractBcryptHash(passwordHash ?? "") ?? ""],
-    ...roles.map((role): Field => [3, role]),
-    [4, encodeFields([[1, passwordHash === null ? 1 : 0]])],
-  ];
-  return boltRecord(name, encodeFields(fields));
+  return messageRecord(name, (out) => {
+    out.bytes(1, name);
+    out.bytes(2, extractBcryptHash(passwordHash ?? "") ?? "");
+    for (const role of roles) out.bytes(3, role);
+    out.message(4, (options, hash) => options.number(1, hash === null ? 1 : 0), passwordHash);
+  });
 }
 
 export function roleRecordOf({ name, permissions }: Role): NewRecord {
-  const encoded = permissions.filter(hasKeys).map(({ right, key, end = "" }): Field => {
-    const permission = encodeFields([
-      [1, PERMISSION_TYPES.indexOf(right)],
-      [2, key || ZERO],
-      [3, end ?? ZERO],
-    ]);
-    return [2, permission];
+  return messageRecord(name, (out) => {
+    out.bytes(1, name);
+    for (const each of permissions.filter(hasKeys)) out.message(2, permissionFields, each);
   });
-  return boltRecord(name, encodeFields([[1, name], ...encoded]));
+}
+
+function permissionFields(out: FieldWriter, { right, key, end }: Permission): void {
+  out.number(1, PERMISSION_TYPES.indexOf(right));
+  out.bytes(2, key || ZERO);
+  if (end !== undefined) out.bytes(3, end ?? ZERO);
 }

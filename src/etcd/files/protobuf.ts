@@ -1,5 +1,5 @@
 /**
- * A minimal protobuf codec for the internal messages that etcd stores on disk.
+ * A minimal protobuf codec for the messages that etcd stores on disk, and for large responses.
  *
  * A database has millions of records, and `@bufbuild/protobuf` takes two to four times as long for
  * each. It also cannot compute the size of a record without encoding it, which the writer needs.
@@ -11,6 +11,12 @@ import {
   MalformedError,
   type Uint64,
 } from "../../lib/bytes.ts";
+import {
+  type KeyValue,
+  type LiveVersion,
+  type StoredValue,
+  storedValueBytes,
+} from "../../core/kv/mvcc/version.ts";
 
 const VARINT = 0;
 const FIXED_64 = 1;
@@ -103,37 +109,100 @@ function asBytes(value: Value): Uint8Array {
   return value;
 }
 
-/** A field number below 16, and a number, bytes or a byte string. */
-export type Field = readonly [field: number, value: Value | string];
+/** Writes fields with numbers below 16. As in proto3, zero and empty values are omitted. */
+export interface FieldWriter {
+  number(field: number, value: Uint64): void;
+  /** A string value has one character per byte. */
+  bytes(field: number, value: StoredValue | string): void;
+  message<Item>(field: number, fields: FieldEncoder<Item>, item: Item): void;
+}
 
-/** Omits zeros and empty strings, as proto3 does. Empty bytes are kept: they may be a message. */
-export function writeFields(out: ByteWriter, fields: readonly Field[]): void {
-  for (const [field, value] of fields) {
-    if (value === 0 || value === "") continue;
-    const isNumber = typeof value === "number" || typeof value === "bigint";
-    out.u8(field * 8 + (isNumber ? VARINT : SIZED));
-    if (isNumber) out.varint64(value);
-    else if (typeof value === "string") out.sizedString(value);
-    else out.sized(value);
+/** Writes the fields of an item, in the order of their numbers. */
+export type FieldEncoder<Item> = (out: FieldWriter, item: Item) => void;
+
+/** Counts the bytes instead of writing them. */
+export class Sizer implements FieldWriter {
+  size = 0;
+
+  number(_field: number, value: Uint64): void {
+    this.size += numberBytes(value);
+  }
+
+  bytes(_field: number, { length }: StoredValue | string): void {
+    if (length > 0) this.size += 1 + varintBytes(length) + length;
+  }
+
+  message<Item>(_field: number, fields: FieldEncoder<Item>, item: Item): void {
+    const before = this.size;
+    fields(this, item);
+    const length = this.size - before;
+    this.size += 1 + varintBytes(length);
   }
 }
 
-export function encodeFields(fields: readonly Field[]): Uint8Array {
-  const out = new ByteWriter();
-  writeFields(out, fields);
-  return out.finish();
+export function numberBytes(value: Uint64): number {
+  return value > 0 ? 1 + varintBytes(value) : 0;
 }
 
-/** How many bytes `writeFields` writes for a number. */
-export function numberFieldBytes(value: Uint64): number {
-  if (value === 0) return 0;
-  if (typeof value === "bigint") return 1 + Math.ceil(value.toString(2).length / 7);
-  let bytes = 2;
-  for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes++;
-  return bytes;
+export function varintBytes(value: Uint64): number {
+  if (typeof value === "bigint") return Math.ceil(value.toString(2).length / 7);
+  let count = 1;
+  for (let limit = 0x80; value >= limit; limit *= 0x80) count += 1;
+  return count;
 }
 
-/** How many bytes `writeFields` writes for a string of this length. */
-export function lengthDelimitedFieldBytes(length: number): number {
-  return numberFieldBytes(length) + length;
+export class ProtobufWriter implements FieldWriter {
+  protected out: ByteWriter;
+  readonly #sizer = new Sizer();
+
+  constructor(out: ByteWriter) {
+    this.out = out;
+  }
+
+  number(field: number, value: Uint64): void {
+    if (value <= 0) return;
+    this.out.u8((field << 3) | VARINT);
+    this.out.varint64(value);
+  }
+
+  bytes(field: number, value: StoredValue | string): void {
+    if (value.length === 0) return;
+    this.out.u8((field << 3) | SIZED);
+    if (typeof value === "string") this.out.sizedString(value);
+    else this.out.sized(storedValueBytes(value));
+  }
+
+  message<Item>(field: number, fields: FieldEncoder<Item>, item: Item): void {
+    this.#sizer.size = 0;
+    fields(this.#sizer, item);
+    this.begin(field, this.#sizer.size);
+    fields(this, item);
+  }
+
+  protected begin(field: number, length: number): void {
+    this.out.u8((field << 3) | SIZED);
+    this.out.varint(length);
+  }
+}
+
+/** A key with its value, as a copy or as the stored version. */
+export type Entry = KeyValue | LiveVersion;
+
+/** Writes the fields of a KeyValue message. */
+export function entryFields(out: FieldWriter, entry: Entry): void {
+  metadataFields(out, entry);
+  out.bytes(5, "stored" in entry ? entry.stored : entry.value);
+  out.number(6, entry.lease ?? 0);
+}
+
+export function keyOnlyFields(out: FieldWriter, entry: Entry): void {
+  metadataFields(out, entry);
+  out.number(6, entry.lease ?? 0);
+}
+
+function metadataFields(out: FieldWriter, entry: Entry): void {
+  out.bytes(1, entry.key);
+  out.number(2, entry.createRevision);
+  out.number(3, entry.modRevision);
+  out.number(4, entry.version);
 }

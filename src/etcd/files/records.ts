@@ -13,16 +13,16 @@
 import { IMPORTED_NUMBER_MAX } from "../../core/kv/commands/import.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
 import type { Lease } from "../../core/kv/leases.ts";
-import { isLive, type LeaseId, type Version, valueOf } from "../../core/kv/mvcc/version.ts";
+import { isLive, type LeaseId, type Version } from "../../core/kv/mvcc/version.ts";
 import { ByteReader, MalformedError, type Uint64 } from "../../lib/bytes.ts";
 import type { BoltRecord } from "./bolt-reader.ts";
 import { type NewRecord, boltRecord } from "./bolt-writer.ts";
 import {
-  encodeFields,
   DecodedMessage,
-  numberFieldBytes,
-  lengthDelimitedFieldBytes,
-  writeFields,
+  entryFields,
+  type FieldWriter,
+  ProtobufWriter,
+  Sizer,
 } from "./protobuf.ts";
 
 /** A put or a deletion. */
@@ -111,30 +111,18 @@ function putOf(fields: DecodedMessage, key: Key): KeyRecord {
   };
 }
 
+/** A record whose value is a message. The message is encoded when the record is written. */
+export function messageRecord(key: string, fields: (out: FieldWriter) => void): NewRecord {
+  const sizer = new Sizer();
+  fields(sizer);
+  return { key, length: sizer.size, write: (out) => fields(new ProtobufWriter(out)) };
+}
+
 /** Encodes a change. Its value is read lazily, when the record is written. */
 export function keyRecordOf(change: Version, position: number): NewRecord {
-  const { key, createRevision, modRevision, version, lease = 0 } = change;
-  const name = revisionString(modRevision, position);
-  if (!isLive(change)) return boltRecord(name + TOMBSTONE, encodeFields([[1, key]]));
-  const valueBytes = change.stored.length;
-  let length =
-    lengthDelimitedFieldBytes(key.length) +
-    lengthDelimitedFieldBytes(valueBytes) +
-    numberFieldBytes(lease);
-  for (const number of [createRevision, modRevision, version]) length += numberFieldBytes(number);
-  return {
-    key: name,
-    length,
-    write: (out) =>
-      writeFields(out, [
-        [1, key],
-        [2, createRevision],
-        [3, modRevision],
-        [4, version],
-        [5, valueBytes === 0 ? "" : valueOf(change)],
-        [6, lease],
-      ]),
-  };
+  const name = revisionString(change.modRevision, position);
+  if (!isLive(change)) return messageRecord(name + TOMBSTONE, (out) => out.bytes(1, change.key));
+  return messageRecord(name, (out) => entryFields(out, change));
 }
 
 /** A record that only advances the revision. It is a tombstone, so etcd does not count a key. */
@@ -155,11 +143,10 @@ export function decodeLeaseRecord({ key, value }: BoltRecord): LeaseRecord {
 
 /** Omits the remaining time, which an etcd without checkpoints would use for every renewal. */
 export function leaseRecordOf({ id, ttlMs }: Lease): NewRecord {
-  const fields = encodeFields([
-    [1, id],
-    [2, ttlSecondsOf(ttlMs)],
-  ]);
-  return boltRecord(uint64String(id), fields);
+  return messageRecord(uint64String(id), (out) => {
+    out.number(1, id);
+    out.number(2, ttlSecondsOf(ttlMs));
+  });
 }
 
 export function ttlSecondsOf(ttlMs: number): number {

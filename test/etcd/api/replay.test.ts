@@ -3,7 +3,7 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { compareSync } from "bcryptjs";
 import { expect, test } from "vitest";
 import { readSnapshot } from "../../../src/etcd/files/files.ts";
-import { encodeFields } from "../../../src/etcd/files/protobuf.ts";
+import { encodeFields } from "../files/encode-fields.ts";
 import { PutRequestSchema, TxnRequestSchema } from "../../../src/etcd/proto/etcd_pb.ts";
 import { replay } from "../../../src/etcd/replay/replay.ts";
 import { ByteWriter } from "../../../src/lib/bytes.ts";

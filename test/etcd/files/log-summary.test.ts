@@ -1,7 +1,7 @@
 /** Which entries of etcd's log remain to be applied, after truncations and snapshots. */
 import { expect, test } from "vitest";
 import { summarize } from "../../../src/etcd/files/log-summary.ts";
-import { encodeFields } from "../../../src/etcd/files/protobuf.ts";
+import { encodeFields } from "./encode-fields.ts";
 import { uint64String } from "../../../src/etcd/files/records.ts";
 import { finish } from "./fixtures.ts";
 

@@ -8,7 +8,7 @@ import { etcdPathsOf, readCluster } from "../../../src/etcd/files/data-dir.ts";
 import { EtcdDatabase } from "../../../src/etcd/files/database.ts";
 import { decodeRaftSnapshot } from "../../../src/etcd/files/member-records.ts";
 import { type Membership, MembershipLog } from "../../../src/etcd/files/membership.ts";
-import { encodeFields } from "../../../src/etcd/files/protobuf.ts";
+import { encodeFields } from "./encode-fields.ts";
 import { Entry, type WalRecord, walRecords } from "../../../src/etcd/files/wal.ts";
 import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
 import { finish, sourceOf, unpackFolder } from "./fixtures.ts";

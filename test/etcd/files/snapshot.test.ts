@@ -6,7 +6,7 @@ import { describe, expect, test, vi } from "vitest";
 import { BoltReader } from "../../../src/etcd/files/bolt-reader.ts";
 import { boltRecord, writeBolt } from "../../../src/etcd/files/bolt-writer.ts";
 import { readSnapshot } from "../../../src/etcd/files/files.ts";
-import { encodeFields } from "../../../src/etcd/files/protobuf.ts";
+import { encodeFields } from "./encode-fields.ts";
 import { revisionString, uint64String } from "../../../src/etcd/files/records.ts";
 import { etcdSnapshot } from "../../../src/etcd/files/snapshot-writer.ts";
 import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
