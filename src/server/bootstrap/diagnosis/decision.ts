@@ -4,6 +4,7 @@ import { isRecovering } from "../../../core/raft/recovering.ts";
 import { isJoint } from "../../../core/raft/membership.ts";
 import { isQuorum } from "../../../core/raft/quorum.ts";
 import type { Configuration, NodeId, Position } from "../../../core/raft/types.ts";
+import { isUnstartedMember } from "../../../core/raft/change.ts";
 
 /** What is known about a node. Null stands for a fact that is lost. */
 export interface NodeFacts {
@@ -88,7 +89,7 @@ function otherMembers(
   founders: readonly NodeId[],
 ): { readonly listed: readonly NodeId[]; readonly heard: readonly NodeId[] } {
   // A member that was added, but has never started, has no data.
-  const started = configuration?.members.filter((it) => it.epoch === 0 || it.incarnation !== "");
+  const started = configuration?.members.filter((it) => !isUnstartedMember(configuration, it));
   const listed = (started?.map((member) => member.id) ?? founders).filter((each) => each !== id);
   const heard = [...(peers ?? [])].flatMap(([peer, { since }]) =>
     listed.includes(peer) || since >= configuredAt ? peer : [],
