@@ -8,22 +8,15 @@ import type { Call } from "../../net/request/call.ts";
 import type { Backend } from "./backend.ts";
 import type { Handlers } from "./exchange.ts";
 import { keyRangeOf } from "./messages.ts";
-import {
-  type Auth,
-  type Permission as PermissionMessage,
-  Permission_Type as Type,
-} from "../proto/etcd_pb.ts";
+import type { Auth, Permission as PermissionMessage } from "../proto/etcd_pb.ts";
 import { Code, RpcError } from "../../net/grpc/status.ts";
 import { etcdError } from "./errors.ts";
 import { listResponse } from "./encoding.ts";
-import type { FieldWriter } from "../files/protobuf.ts";
 import { FIRST_KEY } from "../../core/kv/mvcc/key.ts";
+import { permissionFields } from "../files/auth-records.ts";
 
-/** The range end that means "all following keys". */
-const OPEN_END = Uint8Array.of(0);
 /** Longer than any base64-encoded bcrypt hash. */
 const HASHED_CHARS_MAX = 128;
-const TYPES = { read: Type.READ, write: Type.WRITE, readwrite: Type.READWRITE } as const;
 const ROOT_PERMISSIONS: readonly Permission[] = [{ right: "readwrite", key: FIRST_KEY, end: null }];
 
 type Change = (
@@ -166,10 +159,4 @@ export function permissionOf({ permType, key, rangeEnd }: PermissionMessage): Pe
   // A protobuf enum field can hold undefined numbers.
   if (key.length === 0 || isEmpty || right === undefined) throw etcdError("invalidAuthManagement");
   return { right, ...range };
-}
-
-function permissionFields(out: FieldWriter, { right, key, end }: Permission): void {
-  out.number(1, TYPES[right]);
-  out.bytes(2, key);
-  if (end !== undefined) out.bytes(3, end ?? OPEN_END);
 }

@@ -163,12 +163,14 @@ export function userRecordOf({ name, passwordHash, roles }: User): NewRecord {
 export function roleRecordOf({ name, permissions }: Role): NewRecord {
   return messageRecord(name, (out) => {
     out.bytes(1, name);
-    for (const each of permissions.filter(hasKeys)) out.message(2, permissionFields, each);
+    for (const each of permissions.filter(hasKeys)) {
+      out.message(2, permissionFields, { ...each, key: each.key || (ZERO as Key) });
+    }
   });
 }
 
-function permissionFields(out: FieldWriter, { right, key, end }: Permission): void {
+export function permissionFields(out: FieldWriter, { right, key, end }: Permission): void {
   out.number(1, PERMISSION_TYPES.indexOf(right));
-  out.bytes(2, key || ZERO);
+  out.bytes(2, key);
   if (end !== undefined) out.bytes(3, end ?? ZERO);
 }
