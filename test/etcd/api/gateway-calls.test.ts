@@ -66,14 +66,18 @@ test("each message of a watch has its own HTTP chunk", async () => {
   const site = await started();
   const request = site.request("POST", "/v3/watch");
   request.write(`{"create_request":{"key":"${key}"}}`.repeat(3));
+  // The client's parser merges chunks, so the test reads them from the socket.
+  const [socket] = await once(request, "socket");
+  let wire = "";
+  socket.on("data", (bytes) => (wire += bytes));
   const [response] = await once(request, "response");
-  // In flowing mode, the client emits one event for each HTTP chunk.
-  const chunks: string[] = [];
-  response.on("error", () => {}).on("data", (chunk) => chunks.push(String(chunk)));
-  await eventually(() => expect(chunks.join("").match(/"created"/g)).toHaveLength(3));
+  response.on("error", () => {}).resume();
+  await eventually(() => expect(wire.match(/"created"/g)).toHaveLength(3));
   await post(site, "kv/put", { key });
-  await eventually(() => expect(chunks.join("").match(/"events"/g)).toHaveLength(3));
+  await eventually(() => expect(wire.match(/"events"/g)).toHaveLength(3));
   request.destroy();
+  const sizesAndChunks = wire.split("\r\n\r\n")[1].split("\r\n");
+  const chunks = sizesAndChunks.filter((_, at) => at % 2 === 1);
   expect(chunks.map((chunk) => JSON.parse(chunk))).toHaveLength(6);
 });
 
