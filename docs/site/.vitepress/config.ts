@@ -45,6 +45,17 @@ function linkPages(md: MarkdownRenderer): void {
   });
 }
 
+/** Shows Mermaid blocks as pictures, as GitHub does. */
+function drawDiagrams(md: MarkdownRenderer): void {
+  md.core.ruler.push("draw_diagrams", ({ tokens }) => {
+    for (const token of tokens) {
+      if (token.type !== "fence" || token.info !== "mermaid") continue;
+      token.type = "html_block";
+      token.content = `<Diagram source="${md.utils.escapeHtml(token.content)}" />`;
+    }
+  });
+}
+
 /** Pages that lie outside of this folder do not find its packages. What renders them does. */
 const vueFromHere: Plugin = {
   name: "vue-from-here",
@@ -64,7 +75,7 @@ export default defineConfig({
   rewrites: { "README.md": "index.md" },
   outDir: "dist",
   head: [["link", { rel: "icon", href: logo }]],
-  markdown: { config: linkPages, anchor: { slugify: anchorOf } },
+  markdown: { config: (md) => md.use(linkPages).use(drawDiagrams), anchor: { slugify: anchorOf } },
   vite: { plugins: [vueFromHere] },
   themeConfig: {
     logo,
