@@ -264,7 +264,8 @@ export default {
       name: "only-built-in-packages-in-src",
       comment: "List the package under `builtIn` in package.json, so that its license is shipped.",
       severity: "error",
-      from: { path: "^src/" },
+      // The bundle replaces this file, so its imports are not shipped.
+      from: { path: "^src/", pathNot: "^src/http/asset-files\\.ts$" },
       to: { path: anyPackage, pathNot: `${anyPackage}(${about.builtIn.join("|")})/` },
     },
     {

@@ -3,7 +3,6 @@
  * that embeds the files, so the bundle needs no packages or folders at run time.
  */
 import { readFile } from "node:fs/promises";
-import { stripTypeScriptTypes } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -67,7 +66,7 @@ export async function readAsset(name: string): Promise<Uint8Array | null> {
     return MODULES.includes(anchor) ? withRelativeImports(bytes) : bytes;
   }
   const shared = SHARED_FILES.get(name);
-  if (shared !== undefined) return Buffer.from(withoutTypes(await readFile(shared, "utf8")));
+  if (shared !== undefined) return readWithoutTypes(shared);
   if (!UI_FILE.test(name)) return null;
   try {
     return await readFile(join(UI_FOLDER, name));
@@ -77,15 +76,12 @@ export async function readAsset(name: string): Promise<Uint8Array | null> {
   }
 }
 
-/** Node.js would print an ExperimentalWarning, on which an operator cannot act. */
-function withoutTypes(source: string): string {
-  const emitWarning = process.emitWarning.bind(process);
-  process.emitWarning = () => {};
-  try {
-    return stripTypeScriptTypes(source);
-  } finally {
-    process.emitWarning = emitWarning;
-  }
+/** Uses the bundler, because `stripTypeScriptTypes` of Node.js prints an ExperimentalWarning. */
+async function readWithoutTypes(path: string): Promise<Uint8Array> {
+  const { transformSync } = await import("rolldown/utils");
+  const { code, errors } = transformSync(path, await readFile(path, "utf8"), { tsconfig: false });
+  if (errors.length > 0) throw errors[0];
+  return Buffer.from(code);
 }
 
 /** `@codemirror/view` is served as `codemirror-view.js`. */
