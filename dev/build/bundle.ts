@@ -5,7 +5,7 @@ import { type BuildOptions, build, type Plugin } from "rolldown";
 import { PACKAGE_FILES, readAsset, SHARED_FILES, UI_FOLDER } from "../../src/http/asset-files.ts";
 import { bcryptSource } from "../../src/service/auth/bcrypt-source.nodejs.ts";
 import { startChunks } from "./chunks.ts";
-import { builtinsOnDemand, leanPackages } from "./lean-packages.ts";
+import { builtinsOnDemand } from "./builtins-on-demand.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 const ASSET = "asset:";
@@ -45,7 +45,7 @@ const common: BuildOptions = {
   cwd: ROOT,
   platform: "node",
   logLevel: "warn",
-  plugins: [embedAssets, embedBcrypt, leanPackages(ROOT), builtinsOnDemand],
+  plugins: [embedAssets, embedBcrypt, builtinsOnDemand],
 };
 /**
  * V8 keeps the source in memory, at two bytes for each character unless all of it is ASCII. Names
@@ -54,9 +54,13 @@ const common: BuildOptions = {
 const COMPACT = { charset: "ascii", comments: false } as const;
 
 /** Writes the program and the client into `folder`. Returns the file to run. */
-export async function bundle(folder: string): Promise<string> {
+export async function bundle(
+  folder: string,
+  plugins: readonly Plugin[] = [builtinsOnDemand],
+): Promise<string> {
   await build({
     ...common,
+    plugins: [embedAssets, embedBcrypt, ...plugins],
     input: { quorate: "src/bin.ts" },
     preserveEntrySignatures: "allow-extension",
     output: {

@@ -1,4 +1,4 @@
-/** A node of the built program loads only the code that it uses. */
+/** A node of the built program starts without the packages of optional features. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -10,16 +10,11 @@ import { until } from "../support/until.ts";
 /** Paths in node_modules. The bundle names the origin of each module in a comment. */
 const DEFERRED = [
   "@aws-sdk/",
-  "@opentelemetry/",
   "@peculiar/",
   "age-encryption/",
-  "ajv/",
   "jose/",
-  "light-my-request/",
   "msgpackr-extract/",
   "pino-pretty/",
-  "semver/",
-  "undici/index.js",
   "yaml/",
 ];
 const FILES_MAX = 20;

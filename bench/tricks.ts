@@ -1,0 +1,123 @@
+/**
+ * Measures what the tricks of the bundle and of garbage collection gain, by building the program
+ * without each: `node bench/tricks.ts start|memory [ROUNDS]`. All times are CPU times.
+ */
+import assert from "node:assert/strict";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Plugin } from "rolldown";
+import { bundle } from "../dev/build/bundle.ts";
+import { builtinsOnDemand } from "../dev/build/builtins-on-demand.ts";
+import { Cluster } from "../test/support/cluster.ts";
+import { cpuSeconds } from "./child.ts";
+import { residentMiB } from "./cluster.ts";
+import { fill } from "./fill.ts";
+import { median } from "./median.ts";
+
+type Figures = Record<string, number>;
+type Variants = Record<string, readonly Plugin[]>;
+
+const KEYS = 200_000;
+const REWRITES = 2;
+
+/** Builds the program with other code in one of its functions for V8. */
+function replacing(from: RegExp, to: string): readonly Plugin[] {
+  const transform = (code: string, id: string): string | null => {
+    if (!id.endsWith("/v8-flags.ts")) return null;
+    assert.match(code, from);
+    return code.replace(from, to);
+  };
+  return [builtinsOnDemand, { name: "variant", transform }];
+}
+
+const START: Variants = { shipped: [builtinsOnDemand], "with plain imports": [] };
+const MEMORY: Variants = {
+  shipped: [builtinsOnDemand],
+  "without idle collection": replacing(/function startCollection.*/, "$& return;"),
+  "blocking idle collection": replacing(
+    /function startCollection.*/,
+    "$& return collectGarbage();",
+  ),
+  "without growth flags": replacing(/function gcFlags.*/, "$& return [];"),
+};
+
+async function measureStart({ members: [node] }: Cluster): Promise<Figures> {
+  const { pid } = node.process;
+  return { "CPU ms": 1_000 * cpuSeconds(pid), MiB: residentMiB(pid) };
+}
+
+/** Rewrites all keys, compacts their history, and leaves the node idle. */
+async function measureMemory({ members: [node] }: Cluster): Promise<Figures> {
+  const { pid } = node.process;
+  for (let pass = 0; pass <= REWRITES; pass++) await fill(node.url, KEYS);
+  const post = async (path: string, body: object): Promise<{ revision: number }> => {
+    const headers = { "content-type": "application/json" };
+    const response = await fetch(node.url + path, {
+      method: "POST",
+      headers,
+      body: JSON.stringify(body),
+    });
+    assert(response.ok, `${path} failed with ${response.status}`);
+    return (await response.json()) as { revision: number };
+  };
+  const { revision } = await post("/v1/txn", { success: [{ put: { key: "last", value: "" } }] });
+  await post("/v1/admin/compact", { revision });
+  const peakKiB = Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]);
+  const loaded = { "CPU ms": 1_000 * cpuSeconds(pid), "peak MiB": peakKiB / 1024 };
+  await sleep(25_000);
+  const soon = residentMiB(pid);
+  await sleep(65_000);
+  return { ...loaded, "MiB after 25 s": soon, "MiB after 90 s": residentMiB(pid) };
+}
+
+const [mode = "start", rounds = mode === "start" ? 15 : 3] = process.argv.slice(2);
+assert(mode === "start" || mode === "memory", "usage: tricks.ts start|memory [ROUNDS]");
+const parent = mkdtempSync(join(import.meta.dirname, "..", ".bench-"));
+
+async function run(program: string, measure: typeof measureStart): Promise<Figures> {
+  const settings = { "log-level": "error" };
+  const env = { NODE_COMPILE_CACHE: join(parent, "cache"), NODE_EXTRA_CA_CERTS: undefined };
+  await using cluster = await Cluster.start({
+    size: 1,
+    program,
+    parent,
+    settings,
+    env,
+    standalone: true,
+  });
+  const figures = await measure(cluster);
+  await cluster.members[0].stop();
+  return figures;
+}
+
+try {
+  const variants: { name: string; program: string; runs: Figures[] }[] = [];
+  for (const [name, plugins] of Object.entries(mode === "start" ? START : MEMORY)) {
+    const program = await bundle(join(parent, String(variants.length)), plugins);
+    // The first start fills the compile cache.
+    await run(program, measureStart);
+    variants.push({ name, program, runs: [] });
+  }
+  for (let round = 0; round < Number(rounds); round++) {
+    if (mode === "start") {
+      for (const { program, runs } of variants) runs.push(await run(program, measureStart));
+      continue;
+    }
+    // These runs mostly wait, so they overlap. Each starts when the previous load should be over.
+    const overlapping = variants.map(async ({ program, runs }, at) => {
+      await sleep(at * 15_000);
+      runs.push(await run(program, measureMemory));
+    });
+    await Promise.all(overlapping);
+  }
+  for (const { name, runs } of variants) {
+    const cells = Object.keys(runs[0]).map((unit) => {
+      const values = runs.map((figures) => Math.round(figures[unit]));
+      return `${median(values)} (${Math.min(...values)} to ${Math.max(...values)}) ${unit}`;
+    });
+    console.log(`${name}: ${cells.join(", ")}`);
+  }
+} finally {
+  rmSync(parent, { recursive: true, force: true });
+}
