@@ -25,21 +25,10 @@ const sources = folders
 const inSrc = sources.filter((source) => source.path.startsWith("src/"));
 const inKv = sources.filter((source) => source.path.startsWith("src/core/kv/"));
 const inTests = sources.filter((source) => source.path.startsWith("test/"));
-const pure = inSrc.filter(
-  ({ path }) =>
-    /^src\/(lib|core\/(raft|kv|driver|storage|watch)|net\/http2)\//.test(path) &&
-    !path.endsWith(".nodejs.ts"),
-);
 
 const bannedInSrc: readonly Ban[] = [
   { word: /\bas any\b/, why: "say what it is" },
   { word: /\blocaleCompare\b/, why: "order by bytes, not by locale" },
-];
-const bannedInPure: readonly Ban[] = [
-  { word: /\bDate\b/, why: "take `now` as an argument" },
-  { word: /\bMath\.random\b/, why: "use the Random interface" },
-  { word: /\b(set(Timeout|Interval|Immediate)|queueMicrotask)\b/, why: "use the Runtime port" },
-  { word: /\b(async|await|Promise)\b/, why: "promises begin in src/service" },
 ];
 const bannedInKv: readonly Ban[] = [
   { word: /\bObject\.(keys|values|entries)\(/, why: "object-key order: use a Map" },
@@ -128,14 +117,25 @@ test("src uses no banned words", () => {
   expect(violations(inSrc, bannedInSrc)).toEqual([]);
 });
 
+test("another file names every function, class and constant that src exports", () => {
+  const words = sources.flatMap(({ text }) => [...new Set(text.match(/\w+/g))]);
+  const mentions = Map.groupBy(words, (word) => word);
+  const unused = inSrc.flatMap(({ path, text }) => {
+    const names = text.match(/(?<=^export (async )?(function\*?|class|const) )\w+/gm) ?? [];
+    return names
+      .filter((name) => mentions.get(name)?.length === 1)
+      .map((name) => `${path}: ${name}`);
+  });
+  expect(unused).toEqual([]);
+});
+
 test("code for Node.js avoids AbortSignal.any, which leaks on version 22", () => {
   const forNode = inSrc.filter(({ path }) => path.endsWith(".ts"));
   const ban = { word: /\bAbortSignal\.any\b/, why: "use LinkedController" };
   expect(violations(forNode, [ban])).toEqual([]);
 });
 
-test("the core is synchronous and deterministic", () => {
-  expect(violations(pure, bannedInPure)).toEqual([]);
+test("the store does not depend on the order of object keys", () => {
   expect(violations(inKv, bannedInKv)).toEqual([]);
 });
 

@@ -12,7 +12,7 @@ type Counts = { -readonly [Name in Exclude<keyof TrafficRow, "name">]: number };
 type Actor = Pick<Call, "author" | "client">;
 
 /** The name of the row that aggregates untracked prefixes or clients. */
-export const OTHERS = "";
+const OTHERS = "";
 export const WINDOW_MS = 60_000;
 const PERIODS = 12;
 const PERIOD_MS = WINDOW_MS / PERIODS;

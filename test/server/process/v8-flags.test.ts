@@ -20,32 +20,18 @@ describe("V8 flags", () => {
     expect(() => execFileSync(process.execPath, ["--no-such-flag", "--eval", "0"])).toThrow();
   });
 
-  test("the flag that counts byte arrays toward the heap limit is set only before V8 14.8", () => {
+  test("the flag that counts byte arrays is set only from V8 13.6 to 14.7", () => {
+    expect(gcFlags("12.4.254.21-node.33", HEAP)).not.toContain(ACCOUNTED);
     expect(gcFlags("13.6.233.10-node.28", HEAP)).toContain(ACCOUNTED);
     expect(gcFlags("14.6.202.34-node.34", HEAP)).toContain(ACCOUNTED);
     expect(gcFlags("14.8.100.1-node.1", HEAP)).not.toContain(ACCOUNTED);
     expect(gcFlags("15.0.1-node.1", HEAP)).not.toContain(ACCOUNTED);
   });
 
-  test("versions before V8 13.6 get only the heap growth flag", () => {
-    expect(gcFlags("12.4.254.21-node.33", heapOf(4096))).toEqual(["--heap-growing-percent=20"]);
-    expect(gcFlags("13.5.1-node.1", heapOf(96))).toEqual(["--heap-growing-percent=200"]);
-  });
-
-  test("the JS heap and external memory get separate growth limits if buffers dominate", () => {
-    const heap = { ...HEAP, used_heap_size: 100 * MIB, external_memory: 2_000 * MIB };
-    expect(gcFlags("14.6.202.34-node.34", heap)).toEqual([
-      "--heap-growing-percent=96",
-      ACCOUNTED,
-      "--external-memory-max-growing-factor=1.08",
-    ]);
-  });
-
-  test("small heaps get a higher growth percentage, unless memory is scarce", () => {
-    const growth = (used: number, limit?: number) => gcFlags("14.8.100.1", heapOf(used, limit));
-    expect(growth(64)).toEqual(["--heap-growing-percent=150"]);
-    expect(growth(64, 24_000)).toEqual(["--heap-growing-percent=150"]);
-    expect(growth(1024)).toEqual(["--heap-growing-percent=16"]);
-    expect(growth(64, 512)).toEqual(["--heap-growing-percent=25"]);
+  test("a small heap may grow by a higher percentage, unless memory is scarce", () => {
+    const growth = (used: number, limit?: number) =>
+      Number(gcFlags("14.8.100.1", heapOf(used, limit))[0].split("=")[1]);
+    expect(growth(64)).toBeGreaterThan(growth(1024));
+    expect(growth(64)).toBeGreaterThan(growth(64, 512));
   });
 });

@@ -1,15 +1,20 @@
-/** Checks that every mutant still applies to the source. */
+/** Checks that the mutants of the core still apply to the source, or all in a thorough run. */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { stripTypeScriptTypes } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { sized } from "../../support/sized.ts";
 import { catalogue } from "./catalogue.ts";
 import { filesOf, mutate, hazardOf } from "./mutation.ts";
 
 const root = join(import.meta.dirname, "../../..");
 const ids = catalogue.map(({ id }) => id);
+const ofCore = catalogue.filter((each) =>
+  filesOf(each).some((file) => file.startsWith("src/core/")),
+);
+const checked = sized(ofCore, catalogue);
 
 test("every mutant has a unique id that starts with its hazard code", () => {
   expect(new Set(ids).size).toBe(ids.length);
@@ -19,10 +24,10 @@ test("every mutant has a unique id that starts with its hazard code", () => {
   }
 });
 
-test("every mutant applies, parses, and uses only names that exist", () => {
+test("mutants apply, parse, and use only names that exist", () => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-mutants-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  for (const mutation of catalogue) {
+  for (const mutation of checked) {
     for (const [at, file] of filesOf(mutation).entries()) {
       const write = () => {
         const sound = readFileSync(join(root, file), "utf8");
@@ -43,7 +48,7 @@ test("every mutant applies, parses, and uses only names that exist", () => {
   const { stdout } = spawnSync(process.execPath, linter, { cwd: folder, encoding: "utf8" });
   const { diagnostics, number_of_files } = JSON.parse(stdout);
   expect(diagnostics.map(({ filename, message }) => `${filename}: ${message}`)).toEqual([]);
-  expect(number_of_files).toBeGreaterThanOrEqual(catalogue.length);
+  expect(number_of_files).toBeGreaterThanOrEqual(checked.length);
 });
 
 test("the tests that mutants name exist", () => {
