@@ -192,7 +192,7 @@ test("a transaction needs command format 4 only if a list has more than 128 item
   for (const each of all) expect(decodeCommand(encodeCommand(each))).toEqual(each);
 });
 
-test("a duplicate write is reported only if both writes can run in the same execution", async () => {
+test("a duplicate write is reported only if both can run in the same execution", async () => {
   const name = fc.constantFrom(..."abcdefgh".split(""));
   const { whole } = fc.letrec((tie) => {
     const ranges = fc.tuple(name, fc.constantFrom(undefined, null, key("c"), key("f")));
