@@ -109,7 +109,6 @@ export async function openNode(
     leaders,
     calls: transport.calls,
     ...sharedWithService(context),
-    readsTimes: (id) => id === self.id || transport.readsTimes(id),
     scrubStatus: () => opened.scrub.counters(),
     ...serviceOptions(config, { self, peers, transport, opened }, context),
     warn: (line) => log.warn(line),
@@ -201,7 +200,10 @@ function serviceOptions(
   config: Config,
   parts: Pick<NodeComponents, "self" | "peers" | "transport" | "opened">,
   { log, jobs }: Context,
-): Pick<KvServiceDeps, "limits" | "clientUrlOf" | "peerUrlOf" | "formatOf" | "capacity" | "audit"> {
+): Pick<
+  KvServiceDeps,
+  "limits" | "clientUrlOf" | "peerUrlOf" | "formatOf" | "readsTimes" | "capacity" | "audit"
+> {
   const { self, peers, transport } = parts;
   const { node, headroom } = parts.opened;
   const { name, auditLog: path, auditFailure } = config;
@@ -219,6 +221,7 @@ function serviceOptions(
     clientUrlOf: (id) => (id === name ? config.clientUrl : clientUrlOf(id)),
     peerUrlOf: (id) => (id === name ? self.peerUrl : (peers.get(id)?.url ?? null)),
     formatOf: (id) => (id === name ? FORMAT : transport.formatOf(id)),
+    readsTimes: (id) => id === name || transport.readsTimes(id),
     capacity: capacityOf(config, headroom),
     audit: path === null ? null : openAuditLog({ node: name, path, isStrict, log }, jobs),
   };
