@@ -27,7 +27,7 @@ import { ClientListener } from "./client-listener.ts";
 import { type Context, createContext, type StartOptions } from "./context.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
 import { applyInitialCluster } from "./members/moved-members.ts";
-import { resignLeadership, retireOnRemoval } from "./members/own-membership.ts";
+import { logClusterTime, resignLeadership, retireOnRemoval } from "./members/own-membership.ts";
 import { holdLock } from "./hold-lock.ts";
 import { confirmFirstStart, openDisk, prepareData, resolveIdentity } from "./open-data.ts";
 import { openGate } from "./open-gate.ts";
@@ -156,7 +156,10 @@ async function stopServing(
   const timeoutMs = 1_000 * config.stopTimeout - CLOSING_MS;
   const endsAt = performance.now() + SERVING_SHARE * timeoutMs;
   await resignLeadership(parts, TRANSFER_SHARE * timeoutMs, log);
-  await ports.clients.announceStop(STOP_NOTICE_MS);
+  await Promise.all([
+    ports.clients.announceStop(STOP_NOTICE_MS),
+    logClusterTime(parts, STOP_NOTICE_MS),
+  ]);
   ports.gate.stop();
   parts.service.watches.close();
   parts.service.locks.close();

@@ -51,3 +51,14 @@ test("a restarted node serves stale reads at once, but is ready only once caught
   expect((await firstStaleRead(node)).body["value"]).toBe("missed");
   expect(await eventually(() => get(node, "k"))).toBe("missed");
 });
+
+test("a clean restart of a single node gives no time back to an idle lease", async () => {
+  await using cluster = await Cluster.start({ size: 1 });
+  const [node] = cluster.members;
+  await call(`${node.url}/v1/leases`, { method: "POST", body: { id: 7, ttl: 600 } });
+  const leftMs = async () => (await call(`${node.url}/v1/leases/7`)).body["deadline_ms"];
+  await until("the lease has aged", async () => (await leftMs()) < 597_000);
+  await node.stop();
+  await node.start().waitForLog(new RegExp(READY));
+  expect(await leftMs()).toBeLessThan(597_000);
+});

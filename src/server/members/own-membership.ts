@@ -2,7 +2,7 @@
 import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import { memberOf } from "../../core/raft/membership.ts";
 import { internalCall } from "../../net/request/call.ts";
-import { ServiceError } from "../../net/request/errors.ts";
+import { asServiceError, ServiceError } from "../../net/request/errors.ts";
 import type { Gate } from "../../service/gate.ts";
 import type { NodeComponents } from "../components.ts";
 import type { PeerEvents } from "../peer-transport.ts";
@@ -62,6 +62,15 @@ export async function resignLeadership(
       log.info(`no node took over leadership in time (${error.code})`);
     }
   }
+}
+
+/** A leader without a successor logs cluster time, so that its restart does not extend leases. */
+export async function logClusterTime(
+  { leaders, service, store }: NodeComponents,
+  timeoutMs: number,
+): Promise<void> {
+  if (leaders.leader !== leaders.self || store.leases.size === 0) return;
+  await service.write({ type: "clock" }, internalCall(timeoutMs)).catch(asServiceError);
 }
 
 interface Removable {
