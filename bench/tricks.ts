@@ -1,15 +1,16 @@
 /**
  * Measures what the tricks of the bundle and of garbage collection gain, by building the program
- * without each: `node bench/tricks.ts start|memory [ROUNDS]`. All times are CPU times.
+ * without each: `node bench/tricks.ts start|memory|pause [ROUNDS]`. All times are CPU times.
  */
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Plugin } from "rolldown";
 import { bundle } from "../dev/build/bundle.ts";
 import { builtinsOnDemand } from "../dev/build/builtins-on-demand.ts";
 import { Cluster } from "../test/support/cluster.ts";
+import { until } from "../test/support/until.ts";
 import { cpuSeconds } from "./child.ts";
 import { residentMiB } from "./cluster.ts";
 import { fill } from "./fill.ts";
@@ -42,6 +43,33 @@ const MEMORY: Variants = {
   "without growth flags": replacing(/function gcFlags.*/, "$& return [];"),
 };
 
+/** On SIGURG, the node collects, and saves the longest CPU time between two ticks of a timer. */
+function timing(collect: string): readonly Plugin[] {
+  const listener = `process.on("SIGURG", () => {
+    const now = () => Object.values(process.threadCpuUsage()).reduce((a, b) => a + b) / 1000;
+    let [last, longest] = [now(), 0];
+    const timer = setInterval(() => { longest = Math.max(longest, now() - last); last = now(); });
+    ${collect};
+    setTimeout(() => {
+      clearInterval(timer);
+      process.getBuiltinModule("fs").writeFileSync(process.argv[1] + ".pause", String(longest));
+    }, 3000);
+  });`;
+  return replacing(/function setV8Flags.*/, `$& ${listener}`);
+}
+
+const PAUSE: Variants = {
+  shipped: timing("startCollection({ shrinksHeap: false })"),
+  "blocking idle collection": timing("collectGarbage()"),
+};
+
+async function post(url: string, body: object): Promise<{ revision: number }> {
+  const headers = { "content-type": "application/json" };
+  const response = await fetch(url, { method: "POST", headers, body: JSON.stringify(body) });
+  assert(response.ok, `${url} failed with ${response.status}`);
+  return (await response.json()) as { revision: number };
+}
+
 async function measureStart({ members: [node] }: Cluster): Promise<Figures> {
   const { pid } = node.process;
   return { "CPU ms": 1_000 * cpuSeconds(pid), MiB: residentMiB(pid) };
@@ -51,18 +79,10 @@ async function measureStart({ members: [node] }: Cluster): Promise<Figures> {
 async function measureMemory({ members: [node] }: Cluster): Promise<Figures> {
   const { pid } = node.process;
   for (let pass = 0; pass <= REWRITES; pass++) await fill(node.url, KEYS);
-  const post = async (path: string, body: object): Promise<{ revision: number }> => {
-    const headers = { "content-type": "application/json" };
-    const response = await fetch(node.url + path, {
-      method: "POST",
-      headers,
-      body: JSON.stringify(body),
-    });
-    assert(response.ok, `${path} failed with ${response.status}`);
-    return (await response.json()) as { revision: number };
-  };
-  const { revision } = await post("/v1/txn", { success: [{ put: { key: "last", value: "" } }] });
-  await post("/v1/admin/compact", { revision });
+  const { revision } = await post(`${node.url}/v1/txn`, {
+    success: [{ put: { key: "last", value: "" } }],
+  });
+  await post(`${node.url}/v1/admin/compact`, { revision });
   const peakKiB = Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]);
   const loaded = { "CPU ms": 1_000 * cpuSeconds(pid), "peak MiB": peakKiB / 1024 };
   await sleep(25_000);
@@ -71,14 +91,41 @@ async function measureMemory({ members: [node] }: Cluster): Promise<Figures> {
   return { ...loaded, "MiB after 25 s": soon, "MiB after 90 s": residentMiB(pid) };
 }
 
+/** Keys are stored in rows, but their leases are objects, which a collection must visit. */
+async function measurePause({ members: [node] }: Cluster): Promise<Figures> {
+  const pauseWith = async (fields: object): Promise<number> => {
+    for (let from = 0; from < KEYS; from += 100) {
+      const put = (_: unknown, at: number) => ({
+        put: { key: `${from + at}`, value: "", ...fields },
+      });
+      await post(`${node.url}/v1/txn`, { success: Array.from({ length: 100 }, put) });
+    }
+    await sleep(3_000);
+    const file = `${node.program}.pause`;
+    writeFileSync(file, "");
+    node.process.signal("SIGURG");
+    await until("the pause is saved", () => readFileSync(file).length > 0);
+    return Number(readFileSync(file, "utf8"));
+  };
+  return {
+    "ms without TTLs": await pauseWith({}),
+    "ms with TTLs": await pauseWith({ ttl: 3_600 }),
+  };
+}
+
 const [mode = "start", rounds = mode === "start" ? 15 : 3] = process.argv.slice(2);
-assert(mode === "start" || mode === "memory", "usage: tricks.ts start|memory [ROUNDS]");
+const chosen = {
+  start: { builds: START, measure: measureStart },
+  memory: { builds: MEMORY, measure: measureMemory },
+  pause: { builds: PAUSE, measure: measurePause },
+}[mode];
+assert(chosen, "usage: tricks.ts start|memory|pause [ROUNDS]");
 const parent = mkdtempSync(join(import.meta.dirname, "..", ".bench-"));
 
 async function run(program: string, measure: typeof measureStart): Promise<Figures> {
   const settings = { "log-level": "error" };
   const env = { NODE_COMPILE_CACHE: join(parent, "cache"), NODE_EXTRA_CA_CERTS: undefined };
-  await using cluster = await Cluster.start({
+  const cluster = await Cluster.start({
     size: 1,
     program,
     parent,
@@ -86,30 +133,24 @@ async function run(program: string, measure: typeof measureStart): Promise<Figur
     env,
     standalone: true,
   });
-  const figures = await measure(cluster);
-  await cluster.members[0].stop();
-  return figures;
+  try {
+    return await measure(cluster);
+  } finally {
+    await cluster.members[0].stop();
+    await cluster[Symbol.asyncDispose]();
+  }
 }
 
 try {
   const variants: { name: string; program: string; runs: Figures[] }[] = [];
-  for (const [name, plugins] of Object.entries(mode === "start" ? START : MEMORY)) {
+  for (const [name, plugins] of Object.entries(chosen.builds)) {
     const program = await bundle(join(parent, String(variants.length)), plugins);
     // The first start fills the compile cache.
     await run(program, measureStart);
     variants.push({ name, program, runs: [] });
   }
   for (let round = 0; round < Number(rounds); round++) {
-    if (mode === "start") {
-      for (const { program, runs } of variants) runs.push(await run(program, measureStart));
-      continue;
-    }
-    // These runs mostly wait, so they overlap. Each starts when the previous load should be over.
-    const overlapping = variants.map(async ({ program, runs }, at) => {
-      await sleep(at * 15_000);
-      runs.push(await run(program, measureMemory));
-    });
-    await Promise.all(overlapping);
+    for (const { program, runs } of variants) runs.push(await run(program, chosen.measure));
   }
   for (const { name, runs } of variants) {
     const cells = Object.keys(runs[0]).map((unit) => {
