@@ -32,7 +32,7 @@ MAKEFLAGS += --no-print-directory
 ##@ Setup
 
 help: ## List the targets
-	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / && !/^bench-/ { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 install: $(stamp) ## Install the pinned dependencies if they are missing or outdated
 
@@ -169,39 +169,31 @@ power: $(stamp) ## Simulate power failures on real file systems: make power CYCL
 
 ##@ Benchmarks
 
-# Benchmark three nodes against a bare Fastify server
-bench: $(stamp)
+bench: $(stamp) ## Benchmark three nodes. docs/BENCHMARKS.md lists bench-etcd and the other benchmarks
 	@node_modules/.bin/node bench/main.ts
 
-bench-etcd: $(stamp) ## Compare three nodes with etcd. docs/BENCHMARKS.md lists the other bench targets
+bench-etcd: $(stamp) ## Benchmark three nodes against three etcd nodes: make bench-etcd ROUNDS=3
 	@node_modules/.bin/node bench/etcd/main.ts
 
-# Measure how CPU and memory grow from N to 10 N keys, watches, users and more
-bench-scaling: $(stamp)
+bench-scaling: $(stamp) ## Measure how CPU and memory grow from N to 10 N keys, watches, users and more
 	@node_modules/.bin/node bench/scaling.ts
 
-# Measure the cost of TLS and authentication in Quorate and etcd
-bench-protected: $(stamp)
+bench-protected: $(stamp) ## Measure the cost of TLS and authentication in Quorate and etcd
 	@node_modules/.bin/node bench/etcd/protected.ts
 
-# Measure what the log archive costs in write rate
-bench-archive: $(stamp)
+bench-archive: $(stamp) ## Measure what the log archive costs in write rate
 	@node_modules/.bin/node bench/archive.ts
 
-# Measure listing, pruning and inspecting a location with 60,000 parts
-bench-location: $(stamp)
+bench-location: $(stamp) ## Measure listing, pruning and inspecting a location with 60,000 parts
 	@node_modules/.bin/node bench/location.ts
 
-# Measure what du, the traffic counters and prefix quotas cost
-bench-usage: $(stamp)
+bench-usage: $(stamp) ## Measure what du, the traffic counters and prefix quotas cost
 	@node_modules/.bin/node bench/usage.ts
 
-# Measure a member's disk writes at its device: make bench-wear SECONDS=120
-bench-wear: $(stamp)
+bench-wear: $(stamp) ## Measure a member's disk writes at its device: make bench-wear SECONDS=120
 	@node_modules/.bin/node bench/wear.ts
 
-# Fill nodes with gigabytes: make bench-capacity ONLY=cluster MIB=512
-bench-capacity: $(stamp)
+bench-capacity: $(stamp) ## Fill nodes with gigabytes: make bench-capacity ONLY=cluster MIB=512
 	@node_modules/.bin/node bench/capacity/main.ts
 
 ##@ Documentation
