@@ -13,6 +13,7 @@ export const RELEASES = [
   { commit: "df0944e", format: 5, readBytesMax: 16 * MIB },
   { commit: "5cd175f", format: 5, readBytesMax: 16 * MIB },
   { commit: "09617ae", format: 5, readBytesMax: 16 * MIB },
+  { commit: "a7465a3", format: 5, readBytesMax: 16 * MIB },
 ] as const;
 
 export interface Recorded {
