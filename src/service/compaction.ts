@@ -50,10 +50,14 @@ export function startCompaction(deps: CompactionDeps, jobs: Jobs): void {
     if (schedule !== null) propose(schedule(ages));
   };
   jobs.every("the compaction check", INTERVAL_MS, () => scheduler.defer("compaction", check));
-  let hasMore = false;
-  const purgeIntervalMs = (): number => (hasMore ? 0 : INTERVAL_MS);
-  jobs.every("compaction", purgeIntervalMs, () => {
-    hasMore = store.purge(PURGE_MAX) === PURGE_MAX;
+  let isPurging = false;
+  const purge = (): void => {
+    isPurging = store.purge(PURGE_MAX) === PURGE_MAX;
+    if (isPurging) scheduler.defer("compaction", purge);
+  };
+  jobs.every("compaction", INTERVAL_MS, () => {
+    if (!isPurging) scheduler.defer("compaction", purge);
+    isPurging = true;
   });
 }
 

@@ -113,12 +113,13 @@ export function startExpiry(deps: ExpiryDeps, jobs: Jobs): void {
       else node.whenApplied(position, () => (pendingTerm = null));
     });
   };
-  const intervalMs = (): number => {
-    if (leaders.leader !== leaders.self) return IDLE_POLL_INTERVAL_MS;
+  const isDueSoon = (): boolean => {
+    if (leaders.leader !== leaders.self) return false;
     const soon = node.clusterTime() + LOOKAHEAD_MS;
-    const isDue = store.leases.due(soon, 1).length > 0 || soon >= nextTick(deps);
-    return isDue ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS;
+    return store.leases.due(soon, 1).length > 0 || soon >= nextTick(deps);
   };
+  const intervalMs = (): number =>
+    store.guard.contained("lease expiry", isDueSoon) ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS;
   const poll = () => {
     if (leaders.leader !== leaders.self || pendingTerm === leaders.now.term) return;
     const clusterTime = node.clusterTime();

@@ -62,3 +62,17 @@ test("an exception in one compaction check does not stop later checks", () => {
   clock.pass(3_500);
   expect(report).toHaveBeenCalledTimes(3);
 });
+
+test("compacted history is freed in the scheduler's slices, one at a time", () => {
+  const clock = new ManualClock();
+  const slices = [];
+  const scheduler = { clock, defer: (_what, run) => slices.push(run) };
+  const purge = vi.fn((count) => (purge.mock.calls.length < 3 ? count : 0));
+  const leaders = { leader: "n2", self: "n1" };
+  startCompaction({ leaders, store: { purge }, scheduler }, testJobs(clock));
+  clock.pass(3_500);
+  for (const expected of [0, 1, 2, 3, 3]) {
+    expect(purge).toHaveBeenCalledTimes(expected);
+    for (const run of slices.splice(0)) run();
+  }
+});

@@ -1,6 +1,6 @@
 /** Lease expiry on the leader. */
-import { expect, onTestFinished, test } from "vitest";
-import { UNGUARDED } from "../../src/lib/guard.ts";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { Guard, UNGUARDED } from "../../src/lib/guard.ts";
 import { startExpiry } from "../../src/service/leases.ts";
 import { eventually } from "../support/until.ts";
 import { ManualClock } from "../core/watch/fixtures.ts";
@@ -44,4 +44,21 @@ test("the leader does not propose an expiry again while it waits for the commit"
   // The entry of an earlier term may have been replaced.
   leaders.now.term = 3;
   expect(countAfterChecks()).toBe(3);
+});
+
+test("an exception while the leases are read is reported, and expiry continues", () => {
+  const clock = new ManualClock();
+  const report = vi.fn();
+  const due = vi.fn(() => {
+    throw new Error("a bug");
+  });
+  const node = { clusterTime: () => clock.now(), submit: vi.fn() };
+  const leaders = { self: "n1", leader: "n1", now: { term: 1 } };
+  const store = { guard: new Guard({ failStop: vi.fn(), report }), alarms: [], leases: { due } };
+  startExpiry({ node, store, leaders }, testJobs(clock));
+  clock.pass(1_000);
+  expect(report).toHaveBeenCalled();
+  due.mockReturnValue([7]);
+  clock.pass(1_000);
+  expect(node.submit).toHaveBeenCalledOnce();
 });
