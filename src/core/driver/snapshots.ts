@@ -267,7 +267,7 @@ export class Snapshots {
     const isOld = term < core.term || (term === core.term && (core.leader ?? from) !== from);
     if (isOld) return respond({ type: "refused", reason: "stale_term" });
     // A takeover would restart the transfer.
-    core.commitTimer.expectProgressBy(core.now + core.timeoutMaxMs);
+    core.commitTimer.expectProgressBy(core.now + core.electionTimer.timeoutMaxMs);
     if (this.incoming === null || !this.incoming.matchesChunk(chunk)) {
       if (this.deps.disk.space().freeOnDisk < chunk.bytes) return respond(NO_SPACE);
       this.beginReceiving(chunk);

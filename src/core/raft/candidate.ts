@@ -25,7 +25,7 @@ export function onElectionTimeout(core: Core): void {
  * a new term. A pre-vote changes no state, so the node's own pre-vote needs no disk write.
  */
 function startPreVote(core: Core): void {
-  core.resetElectionTimer();
+  core.electionTimer.reset(core.now);
   core.round += 1;
   const votes = new Map([[core.id, true]]);
   core.role = { kind: "precandidate", round: core.round, votes };
@@ -76,7 +76,7 @@ export function campaign(core: Core, isTransfer: boolean): void {
 }
 
 function requestVotes(core: Core, isTransfer: boolean): void {
-  core.resetElectionTimer();
+  core.electionTimer.reset(core.now);
   const { lastIndex, lastTerm } = core.log;
   for (const peer of core.otherVoters) {
     core.sendAfterPersist(peer, { type: "vote", lastIndex, lastTerm, isTransfer });

@@ -8,6 +8,7 @@ import { assert } from "../../lib/assert.ts";
 import { AnnouncedTimes } from "./announced-times.ts";
 import { CommitTimer } from "./commit-timer.ts";
 import { ConfigurationHistory } from "./configuration-history.ts";
+import { ElectionTimer, EXTENSION_ELECTIONS_MAX } from "./election-timer.ts";
 import { type Entry, type EntryKind, makeEntry } from "./entry.ts";
 import { RaftLog } from "./log.ts";
 import { decodeConfiguration, isVoter, memberOf } from "./membership.ts";
@@ -40,11 +41,6 @@ interface PendingWrite {
 
 /** A gap of more than this many tick intervals means that the process was paused. */
 const STALL_TICKS = 5;
-/**
- * Slow disks extend a deadline by at most this many election timeouts. Otherwise one long hang
- * would delay the cluster long after it has ended.
- */
-const EXTENSION_ELECTIONS_MAX = 20;
 const ROUND_BOUND = 2 ** 31;
 /** How often `baseline` is sampled. */
 const BASELINE_INTERVAL_MS = 60_000;
@@ -67,6 +63,7 @@ export class Core {
   readonly reads = new ReadQueue();
   readonly times = new AnnouncedTimes();
   readonly commitTimer: CommitTimer;
+  readonly electionTimer: ElectionTimer;
   now: Millis;
   term: Term;
   vote: NodeId | null;
@@ -90,8 +87,6 @@ export class Core {
   recoveredIndex: Index | null = null;
   /** A sample at most `BASELINE_INTERVAL_MS` old, used to detect implausible messages. */
   baseline: Baseline;
-  /** The election deadline. */
-  electionAt: Millis;
   /** When this node last heard from the leader of this term. */
   heardLeaderAt: Millis | null = null;
   /**
@@ -156,8 +151,8 @@ export class Core {
     const restarted = this.term > 0;
     this.mayVoteAt = (restarted ? now + options.electionMs : now) as Millis;
     this.round = options.random.below(ROUND_BOUND);
-    this.electionAt = now;
-    if (!this.isSoleMember) this.resetElectionTimer();
+    this.electionTimer = new ElectionTimer(options, now);
+    if (!this.isSoleMember) this.electionTimer.reset(this.now);
   }
 
   /** True if no other node has ever been a member, so no other leader can exist. */
@@ -285,7 +280,7 @@ export class Core {
     if (this.role.kind === "leader") {
       this.lostReads.push(...this.reads.abandon());
       // The election timer did not run while this node led. Let the other nodes campaign first.
-      this.resetElectionTimer();
+      this.electionTimer.reset(this.now);
     }
     this.role = { kind: "follower", leader: null };
   }
@@ -299,27 +294,6 @@ export class Core {
     const leaseExpiry = this.heardLeaderAt + this.options.electionMs;
     this.mayVoteAt = Math.max(this.mayVoteAt, leaseExpiry) as Millis;
     this.heardLeaderAt = null;
-  }
-
-  /**
-   * Draws a new timeout between `electionMs` and twice that, so that nodes seldom campaign together
-   * (§5.2). `noteTick` has the same upper bound. `diskMs` is the time to allow for other disks.
-   */
-  resetElectionTimer(diskMs = 0): void {
-    const { electionMs, random } = this.options;
-    this.electionAt = (this.now + this.timeoutMs(diskMs) + random.below(electionMs)) as Millis;
-  }
-
-  /** The election timeout, extended for a step that waits `diskMs` for the disks of other nodes. */
-  timeoutMs(diskMs = 0): number {
-    const { electionMs, pauseMs } = this.options;
-    const extensionMs = Math.min(diskMs, EXTENSION_ELECTIONS_MAX * electionMs);
-    return Math.max(electionMs, pauseMs?.() ?? 0) + extensionMs;
-  }
-
-  /** The longest wait for one step of a slow disk. */
-  get timeoutMaxMs(): number {
-    return this.timeoutMs(Number.POSITIVE_INFINITY);
   }
 
   /**
@@ -397,7 +371,8 @@ export class Core {
       if (hardState !== null) this.durableTerm = asTerm(hardState.term);
       // A vote or a request for votes leaves only now. The other voters may need as long for their
       // votes, after a write that is already in progress.
-      if (hardState !== null && this.leader === null) this.resetElectionTimer(2 * (this.now - at));
+      if (hardState !== null && this.leader === null)
+        this.electionTimer.reset(this.now, 2 * (this.now - at));
       if (lastIndex > this.log.durable) this.log.durable = asIndex(lastIndex);
       this.commitTimer.onDurable(this.now - at);
       this.writes.shift();
@@ -442,7 +417,7 @@ export class Core {
    * freshly set deadline, because some were set after the pause.
    */
   noteTick(): number {
-    const { tickMs, heartbeatMs, electionMs } = this.options;
+    const { tickMs, heartbeatMs } = this.options;
     if (this.now - this.baseline.at >= BASELINE_INTERVAL_MS) this.baseline = this.sampleBaseline();
     const gap = this.now - this.lastTickAt;
     this.lastTickAt = this.now;
@@ -451,8 +426,7 @@ export class Core {
     // the pause still counts toward the election timeout. Otherwise a process that stalls
     // constantly would rarely campaign.
     const stalled = Math.max(0, gap - heartbeatMs);
-    const latest = Math.max(this.electionAt, this.now + 2 * electionMs);
-    this.electionAt = Math.min(this.electionAt + stalled, latest) as Millis;
+    this.electionTimer.postpone(this.now, this.electionTimer.deadline + stalled);
     for (const write of this.writes) write.at = Math.min(write.at + stalled, this.now) as Millis;
     this.commitTimer.onPause(stalled, this.now);
     return stalled;

@@ -1,6 +1,5 @@
 /** The follower role: appends the leader's entries, votes, and campaigns on election timeout. */
 import { must } from "../../lib/assert.ts";
-import type { Millis } from "../../lib/clock.ts";
 import { campaign, onElectionTimeout } from "./candidate.ts";
 import type { Core } from "./core.ts";
 import type { RaftLog } from "./log.ts";
@@ -11,12 +10,13 @@ import { asIndex, type Index, type NodeId, type Position, type Term } from "./ty
 /** Campaigns when the election timer has run out. Candidates use the same timer. */
 export function onFollowerTick(core: Core): void {
   if (core.role.kind === "follower") pollIfStalled(core, core.role);
-  if (core.now + core.options.tickMs < core.electionAt) return;
+  const { deadline } = core.electionTimer;
+  if (core.now + core.options.tickMs < deadline) return;
   // All followers tick with the same heartbeats, so rounded deadlines would often split the vote.
-  if (core.now < core.electionAt) return core.requestTick(core.electionAt);
+  if (core.now < deadline) return core.requestTick(deadline);
   // The node's own vote would wait for the pending write, which may never complete.
   if (core.mayCampaign && !core.isWriting) onElectionTimeout(core);
-  else core.resetElectionTimer();
+  else core.electionTimer.reset(core.now);
 }
 
 /** Appends the leader's entries if both logs have the same entry just before them (§5.3). */
@@ -159,7 +159,7 @@ export function onPreVote(core: Core, m: MessageOf<"preVote">): void {
  * syncs. The delay is shorter than any election timeout, so a node that cannot win blocks no other.
  */
 function giveWay(core: Core, to: NodeId): void {
-  core.electionAt = Math.max(core.electionAt, core.now + core.options.heartbeatMs) as Millis;
+  core.electionTimer.postpone(core.now, core.now + core.options.heartbeatMs);
   if (core.role.kind === "precandidate" && to < core.id) core.becomeFollower(core.term);
 }
 
@@ -182,7 +182,7 @@ export function onVote(core: Core, m: MessageOf<"vote">): void {
     return core.reply(m.from, { type: "voteResponse", granted: false });
   }
   if (core.vote === null) core.setHardState(core.term, m.from);
-  core.resetElectionTimer();
+  core.electionTimer.reset(core.now);
   const time = core.times.of(m.lastTerm);
   core.sendAfterPersist(m.from, { type: "voteResponse", granted: true, time });
 }
@@ -211,7 +211,7 @@ function follow(core: Core, leader: NodeId): boolean {
   if (core.leader === null) core.role = { kind: "follower", leader };
   if (core.steppedDown.has(leader)) return true;
   core.heardLeaderAt = core.now;
-  core.resetElectionTimer();
+  core.electionTimer.reset(core.now);
   return true;
 }
 

@@ -95,7 +95,7 @@ export function onLeaderTick(core: Core, leader: Leader, stalledMs: number): voi
   if (core.diskHangsAt(core.now)) return stepDown(core, leader);
   // Without a quorum this leader can neither commit nor read (CheckQuorum, §6.2 of the thesis).
   const silence = core.now - lastQuorumContact(core, leader, core.now);
-  if (silence >= core.timeoutMs()) return core.becomeFollower(core.term);
+  if (silence >= core.electionTimer.timeoutMs()) return core.becomeFollower(core.term);
   onTransferTick(core, leader);
   onMembersTick(core, leader);
   if (core.now > leader.heartbeatAt + core.options.heartbeatMs) core.missedHeartbeats += 1;
@@ -108,7 +108,8 @@ export function lastQuorumContact(core: Core, leader: Leader, now: Millis): numb
     if (id === core.id) return now;
     const progress = leader.progress.get(id);
     // A hung disk may never deliver the snapshot, and without entries no follower can take over.
-    if (progress?.mode === "snapshot" && core.writingMs(now) >= core.timeoutMaxMs) return 0;
+    if (progress?.mode === "snapshot" && core.writingMs(now) >= core.electionTimer.timeoutMaxMs)
+      return 0;
     return progress === undefined || progress.recoveringAs !== null ? 0 : progress.heardAt;
   });
 }

@@ -11,7 +11,7 @@ export interface RaftOptions {
   readonly heartbeatMs: number;
   /**
    * A node campaigns after hearing from no leader for a random time between `electionMs` and twice
-   * that. See `Core.resetElectionTimer`.
+   * that. See election-timer.ts.
    */
   readonly electionMs: number;
   /**

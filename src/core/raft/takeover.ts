@@ -16,7 +16,7 @@ export function isStalledBefore(core: Core, last: Position): boolean {
   // A silent leader is replaced by an election, which polls would only delay.
   if (role.kind !== "follower" || !core.hasLiveLeader) return false;
   if (last.term !== core.term || last.index <= log.committed) return false;
-  const allowedMs = core.timeoutMs(commitTimer.equalDiskMs);
+  const allowedMs = core.electionTimer.timeoutMs(commitTimer.equalDiskMs);
   if (commitTimer.phase === "writing" || core.writingMs(now) >= allowedMs) return false;
   return commitTimer.stalledMs(now) >= allowedMs + options.electionMs;
 }
@@ -25,7 +25,7 @@ export function isStalledBefore(core: Core, last: Position): boolean {
 export function pollIfStalled(core: Core, role: Follower): void {
   const { lastIndex, lastTerm } = core.log;
   if (!isStalledBefore(core, { index: lastIndex, term: lastTerm }) || !core.mayCampaign) return;
-  if (role.poll !== undefined && core.now - role.poll.at < core.timeoutMs()) return;
+  if (role.poll !== undefined && core.now - role.poll.at < core.electionTimer.timeoutMs()) return;
   core.round += 1;
   role.poll = { at: core.now, votes: new Map([[core.id, true]]) };
   for (const id of core.otherVoters.filter((voter) => voter !== role.leader)) {

@@ -30,7 +30,8 @@ export function startTransfer(
   if (role.transfer !== null) {
     return role.transfer.target === chosen ? { target: chosen } : "in_progress";
   }
-  const until = (core.now + core.timeoutMs(core.commitTimer.allowedMs(core.now))) as Millis;
+  const timeoutMs = core.electionTimer.timeoutMs(core.commitTimer.allowedMs(core.now));
+  const until = (core.now + timeoutMs) as Millis;
   role.transfer = { target: chosen, until, askAt: core.now };
   dropLease(role);
   return { target: chosen };

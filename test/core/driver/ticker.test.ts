@@ -30,9 +30,9 @@ test("a follower campaigns exactly at its election deadline", async () => {
   const { cluster, follower, core } = await started();
   for (const node of cluster.nodes) if (node !== follower) node.stop("kill");
   await cluster.runFor(20);
-  const { electionAt } = core;
+  const { deadline } = core.electionTimer;
   await cluster.runUntil("a campaign", 2 * ELECTION_MS, () => core.role.kind !== "follower");
-  expect(core.now).toBeCloseTo(electionAt, 3);
+  expect(core.now).toBeCloseTo(deadline, 3);
 });
 
 test("a heartbeat that arrives during a pause is read before the deadline is checked", async () => {
@@ -41,7 +41,7 @@ test("a heartbeat that arrives during a pause is read before the deadline is che
   // The timer is due before the first heartbeat, and the pause is too short to be detected.
   cluster.network.clog(`${leader.id}>${follower.id}`, cluster.events.now + 200);
   await cluster.runFor(20);
-  core.electionAt = cluster.events.now + 100;
+  core.electionTimer["at"] = cluster.events.now + 100;
   follower.pause(200, false);
   vi.spyOn(core, "noteTick").mockReturnValue(0);
   await cluster.runFor(ELECTION_MS);

@@ -83,9 +83,21 @@ describe("election timeouts", () => {
     expect(quarters.size).toBeGreaterThanOrEqual(4);
   });
 
+  test.each([0, 5_000])("do not count a pause, if pauses of %i ms are normal", (pauseMs) => {
+    const given = { ...options("n1", "n1,n2,n3", "paused"), pauseMs: () => pauseMs };
+    const raft = new Raft(given, emptySavedState, at(0));
+    const resumedAt = 60_000;
+    let now = resumedAt;
+    for (; raft.core.role.kind === "follower"; now += TICK_MS) raft.step({ type: "tick" }, at(now));
+    const timeoutMs = Math.max(ELECTION_MS, pauseMs);
+    expect(now - resumedAt).toBeGreaterThanOrEqual(timeoutMs - given.heartbeatMs);
+    expect(now - resumedAt).toBeLessThanOrEqual(timeoutMs + ELECTION_MS + TICK_MS);
+  });
+
   test("differ between nodes", () => {
     const deadlines = ["n1", "n2", "n3"].map((id) => {
-      return new Raft(options(id, "n1,n2,n3", id), emptySavedState, at(0)).core.electionAt;
+      return new Raft(options(id, "n1,n2,n3", id), emptySavedState, at(0)).core.electionTimer
+        .deadline;
     });
     expect(new Set(deadlines).size).toBe(3);
   });

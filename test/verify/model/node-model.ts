@@ -352,7 +352,7 @@ interface CatchUpRound {
 function normalizeTime(core: Core, writes: readonly PendingWrite[]): readonly PendingWrite[] {
   const clock = core as unknown as Clock;
   core.now = NOW;
-  core.electionAt = NOW;
+  core.electionTimer["at"] = NOW;
   core.mayVoteAt = NOW;
   core.heardLeaderAt = null;
   core.round = 0;

@@ -197,7 +197,7 @@ export const elections: readonly Mutation[] = [
     edits: [
       {
         file: leader,
-        from: "  if (silence >= core.timeoutMs()) return core.becomeFollower(core.term);\n",
+        from: "  if (silence >= core.electionTimer.timeoutMs()) return core.becomeFollower(core.term);\n",
         to: "",
       },
     ],
@@ -211,7 +211,7 @@ export const elections: readonly Mutation[] = [
         file: follower,
         from: "!mayGrant || !isUpToDate(core, m)) {\n",
         to: `!mayGrant || !isUpToDate(core, m)) {
-    core.resetElectionTimer();
+    core.electionTimer.reset(core.now);
 `,
       },
     ],
@@ -223,7 +223,7 @@ export const elections: readonly Mutation[] = [
       {
         file: raft,
         from: '      core.reply(m.from, { type: "higherTerm" });\n',
-        to: `      core.resetElectionTimer();
+        to: `      core.electionTimer.reset(core.now);
       core.reply(m.from, { type: "higherTerm" });
 `,
       },
@@ -234,7 +234,7 @@ export const elections: readonly Mutation[] = [
     breaks: "Election timeouts are not randomized.",
     edits: [
       {
-        file: core,
+        file: "src/core/raft/election-timer.ts",
         from: " + random.below(electionMs)",
         to: "",
       },

@@ -44,7 +44,11 @@ export const liveness: readonly Mutation[] = [
     id: "E18-slow-is-stalled",
     breaks: "A follower takes over from a leader whose disk is as slow as its own.",
     edits: [
-      { file: takeover, from: "core.timeoutMs(commitTimer.equalDiskMs)", to: "core.timeoutMs()" },
+      {
+        file: takeover,
+        from: "core.electionTimer.timeoutMs(commitTimer.equalDiskMs)",
+        to: "core.electionTimer.timeoutMs()",
+      },
     ],
   },
   {
@@ -79,7 +83,7 @@ export const liveness: readonly Mutation[] = [
     edits: [
       {
         file: "src/core/driver/snapshots.ts",
-        from: "core.now + core.timeoutMaxMs",
+        from: "core.now + core.electionTimer.timeoutMaxMs",
         to: "core.now",
       },
     ],
@@ -91,7 +95,7 @@ export const liveness: readonly Mutation[] = [
     edits: [
       {
         file: "src/core/raft/leader.ts",
-        from: "core.writingMs(now) >= core.timeoutMaxMs",
+        from: "core.writingMs(now) >= core.electionTimer.timeoutMaxMs",
         to: "false",
       },
     ],

@@ -32,8 +32,8 @@ export const slowDisks: readonly Mutation[] = [
     edits: [
       {
         file: core,
-        from: "this.resetElectionTimer(2 * (this.now - at))",
-        to: "this.resetElectionTimer()",
+        from: "this.electionTimer.reset(this.now, 2 * (this.now - at))",
+        to: "this.electionTimer.reset(this.now)",
       },
     ],
   },
@@ -61,7 +61,13 @@ export const slowDisks: readonly Mutation[] = [
   {
     id: "E17-cpu-limit-ignored",
     breaks: "A pause that is normal under a CPU limit causes an election.",
-    edits: [{ file: core, from: "Math.max(electionMs, pauseMs?.() ?? 0)", to: "electionMs" }],
+    edits: [
+      {
+        file: "src/core/raft/election-timer.ts",
+        from: "Math.max(electionMs, pauseMs?.() ?? 0)",
+        to: "electionMs",
+      },
+    ],
   },
   {
     id: "E17-window-waits-for-disk",
@@ -74,8 +80,8 @@ export const slowDisks: readonly Mutation[] = [
     edits: [
       {
         file: transfer,
-        from: "core.timeoutMs(core.commitTimer.allowedMs(core.now))",
-        to: "core.timeoutMs(0)",
+        from: "core.electionTimer.timeoutMs(core.commitTimer.allowedMs(core.now))",
+        to: "core.electionTimer.timeoutMs(0)",
       },
     ],
   },
