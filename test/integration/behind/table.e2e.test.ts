@@ -1,0 +1,65 @@
+/**
+ * While a majority commits, each watch and each waiter on any running member gets an acknowledged
+ * change, or a retryable error. test/service/cluster/lag-monitor.test.ts checks the time that this
+ * takes, on a simulated clock.
+ */
+import { beforeAll, describe, test, vi } from "vitest";
+import { sampled } from "../../support/sized.ts";
+import { CHANGE, CLIENTS_OF_ALL, CLIENTS_OF_ONE, etcdWatch, RETRYABLE } from "./clients.ts";
+import { FAULTS_OF_ALL, FAULTS_OF_ONE } from "./faults.ts";
+import { interceptWrites, startServers } from "./servers.ts";
+
+/** A long poll ends by itself after a minute. */
+const SILENCE_MAX_MS = 45_000;
+
+vi.setConfig({ maxConcurrency: 6 });
+beforeAll(interceptWrites);
+
+async function openClients(cluster) {
+  const clients = {};
+  // Those with a time limit start last.
+  for (const [name, open] of Object.entries({ ...CLIENTS_OF_ALL, ...CLIENTS_OF_ONE }))
+    clients[name] = await open(cluster);
+  return clients;
+}
+
+/** Makes all changes, and waits until no client has an outcome that `isAllowed` rejects. */
+async function expectOutcomes(expect, clients, isAllowed) {
+  await Promise.all(Object.values(clients).map(({ change }) => change()));
+  const wrongCells = async () => {
+    const cells = [];
+    for (const [name, client] of Object.entries(clients)) {
+      const outcome = await client.outcome();
+      if (!isAllowed(name, outcome)) cells.push(`${name}: ${outcome ?? "silence"}`);
+    }
+    return cells;
+  };
+  await expect.poll(wrongCells, { timeout: SILENCE_MAX_MS, interval: 250 }).toEqual([]);
+}
+
+describe.concurrent("the clients of a member", () => {
+  test.for(Object.keys(FAULTS_OF_ALL))("keep waiting while %s", async (fault, context) => {
+    const cluster = await startServers("follower", {}, context.onTestFinished);
+    const clients = await openClients(cluster);
+    await FAULTS_OF_ALL[fault](cluster);
+    await expectOutcomes(context.expect, clients, (_name, outcome) => outcome === CHANGE);
+  });
+
+  const rows = Object.keys(FAULTS_OF_ONE).flatMap((fault, at) =>
+    sampled(["follower", "learner", "leader"], 3, at).map((role) => [role, fault]),
+  );
+  test.for(rows)("are not left waiting by a %s with %s", async ([role, fault], context) => {
+    const { settings, inject } = FAULTS_OF_ONE[fault];
+    const cluster = await startServers(role, settings, context.onTestFinished);
+    const plainWatch = await etcdWatch(cluster, "plain", {});
+    const clients = await openClients(cluster);
+    await inject(cluster);
+    await expectOutcomes(context.expect, clients, (name, outcome) => {
+      return outcome === CHANGE || (outcome === RETRYABLE && name in CLIENTS_OF_ONE);
+    });
+    context.expect((await fetch(`${cluster.victim.url}/readyz`)).status).toBe(503);
+    // As in etcd, a watch that requires no leader stays open, unless the member has left.
+    const hasLeft = fault === "a quarantine" || fault === "a removal";
+    context.expect(plainWatch.outcome()).toBe(hasLeft ? RETRYABLE : null);
+  });
+});
