@@ -28,7 +28,7 @@ export interface ReadOptions extends CallOptions {
    * the local state of the responding node, and works without a quorum.
    */
   readonly consistency?: "linearizable" | "lease" | "stale" | undefined;
-  /** With `stale`, rejects with TOO_STALE if the node's last leader contact is older than this. */
+  /** With `stale`, rejects with TOO_STALE if the node may have missed writes for longer. */
   readonly maxStaleMs?: number | undefined;
   /** Waits until the node has reached this revision. */
   readonly minRevision?: number | undefined;

@@ -51,6 +51,8 @@ export function peerHandlers(parts: NodeComponents, target: PeerTarget): PeerHan
       return target.isRunning() ? acceptRead(node, mayLease ? "lease" : "quorum") : refused();
     },
 
+    commitIndex: () => node.status().committed,
+
     hello: (sender) => helloReply(parts, target, sender),
 
     vouch: (_sender, claim) => target.knows(claim),

@@ -26,6 +26,7 @@ import { ConsistencyCheck } from "./cluster/consistency-check.ts";
 import { ReadBarrier, type ReadBarrierDeps } from "./cluster/read-barrier.ts";
 import { ReadProbe } from "./cluster/read-probe.ts";
 import { forwardCalls, readIndexCalls } from "./cluster/leader-calls.ts";
+import { LagMonitor, type LagMonitorDeps } from "./cluster/lag-monitor.ts";
 import { LeaderLoss } from "./cluster/leader-loss.ts";
 import type { Leadership, LeaderWatch } from "./cluster/leader-watch.ts";
 import { type ExpiryDeps, Renewals, startExpiry } from "./leases.ts";
@@ -37,7 +38,7 @@ import { FormatUpgrade } from "./cluster/format-upgrade.ts";
 import { type MemberCapacity, QuotaManager } from "./cluster/quota-manager.ts";
 import { logClockStep } from "./cluster/wall-clock.ts";
 import { Reads, type WithExpiry } from "./reads.ts";
-import { noMemoryForResult, refusalError, watchRefused } from "./refusals.ts";
+import { behindError, noMemoryForResult, refusalError, watchRefused } from "./refusals.ts";
 import type { StoreTotals } from "./cluster/self-report.ts";
 import { type Check, serviceChecks } from "./health.ts";
 import { History } from "./history.ts";
@@ -64,7 +65,8 @@ export type ServedNode = BackupDeps["node"] &
 export interface KvServiceDeps extends Addresses {
   readonly node: ServedNode;
   readonly store: KvStore;
-  readonly calls: Pick<PeerCalls, "forward" | "readIndex" | "members" | "catchUp" | "traffic">;
+  readonly calls: Pick<PeerCalls, "forward" | "readIndex" | "members" | "catchUp" | "traffic"> &
+    LagMonitorDeps["calls"];
   /** Tracks the current leader. The node's `onChange` must update it. */
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
@@ -135,6 +137,7 @@ export class KvService {
   readonly users: UserAdmin;
   readonly alarms: Alarms;
   readonly leaderLoss: LeaderLoss;
+  readonly lag: LagMonitor;
   readonly readProbe: ReadProbe;
   readonly load = new ClientRequestStats();
   readonly traffic: Traffic;
@@ -162,15 +165,16 @@ export class KvService {
     const { guard } = store;
     this.#deps = deps;
     this.audit = audit;
-    const hasLeader = () => leaders.leader !== null;
     const scheduler = (this.scheduler = deps.scheduler ?? new Scheduler(clock));
+    const lag = (this.lag = new LagMonitor({ ...deps, scheduler }));
+    const isBehind = (): boolean => lag.isBehind;
     const sliced = scheduler.clockFor("watches");
-    const watchLimits = { leaderlessMs: timeouts.silenceMs, ...limits.watches };
-    this.watches = new WatchHub({ store, clock: sliced, hasLeader, limits: watchLimits });
+    const watchLimits = { graceMs: timeouts.silenceMs, ...limits.watches };
+    this.watches = new WatchHub({ store, clock: sliced, isBehind, limits: watchLimits });
     leaders.update(node.status());
     this.leaderLoss = new LeaderLoss({ ...deps, scheduler, electionMs: limits.electionMs });
     const readIndexes = readIndexCalls({ ...deps, guard, callTimeoutMs });
-    const readBarrier = new ReadBarrier({ ...deps, readIndexes, load: this.load });
+    const readBarrier = new ReadBarrier({ ...deps, readIndexes, lag, load: this.load });
     this.#readBarrier = readBarrier;
     this.readProbe = new ReadProbe({ ...deps, readBarrier });
     const forwarding = forwardCalls({ ...deps, guard, callTimeoutMs });
@@ -191,7 +195,7 @@ export class KvService {
     const shared = { ...deps, readBarrier, permissions, writer, scheduler, sessionMs };
     this.reads = new Reads(shared);
     this.history = new History({ ...deps, reads: this.reads });
-    this.locks = new Locks({ ...shared, renewals: this.#renewals });
+    this.locks = new Locks({ ...shared, lag, renewals: this.#renewals });
     this.members = new Members({ ...deps, callTimeoutMs, readBarrier, permissions });
     this.backups = new Backups(shared);
     this.top = new Top(shared);
@@ -213,7 +217,7 @@ export class KvService {
       requestsPerSecond === null ? null : new RequestRateLimit(requestsPerSecond, clock);
   }
 
-  /** Starts compaction, lease expiry and leader loss detection. */
+  /** Starts compaction, lease expiry, and the detection of leader loss and lag. */
   start(jobs: Jobs): void {
     const { node, leaders, limits, foundedAt = 0 } = this.#deps;
     const { scheduler } = this;
@@ -227,6 +231,7 @@ export class KvService {
     startCompaction({ ...this.#deps, ...limits, scheduler }, jobs);
     startExpiry(this.#deps, jobs);
     jobs.onStop(this.leaderLoss.start());
+    this.lag.start(jobs);
     void this.#catchUpAfterStart(jobs.signal);
   }
 
@@ -315,6 +320,8 @@ export class KvService {
    * latest. Throws ServiceError.
    */
   watch(options: WatchOptions, call: Call): Watch {
+    // Without a leader, no other node may be any better.
+    if (this.lag.isBehind && this.leadership.leader !== null) throw behindError();
     const watch = this.openWatch(options, call);
     if (typeof watch === "string") throw watchRefused(watch, this.#deps.store);
     return watch;
@@ -422,7 +429,7 @@ export class KvService {
     return serviceChecks(status, this.#deps.store, {
       isCaughtUp: this.#isCaughtUp,
       isCutOff: this.leaderLoss.isCutOff,
-      servesReads: this.readProbe.isPassing,
+      servesReads: this.readProbe.isPassing && !this.lag.isBehind,
       lostQuorum,
     });
   }

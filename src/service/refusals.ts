@@ -138,6 +138,11 @@ export function conditionFailed(
   return new ServiceError(code, `the condition does not hold: ${now}`, { details, isReplay });
 }
 
+export function behindError(): ServiceError {
+  const text = "this node has no leader, or is far behind it: use another node";
+  return new ServiceError("NO_LEADER", text);
+}
+
 export function watchRefused(refusal: WatchRefusal, store: KvStore): ServiceError {
   switch (refusal) {
     case "CLOSED":

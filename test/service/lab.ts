@@ -310,6 +310,11 @@ export class Lab {
       return reply;
     };
     return {
+      // Not recorded, because any pause of the test's process causes this call.
+      commitIndex: async (to: NodeId) => {
+        if (this.#isCut(from, to)) throw new PeerCallError(to, "no way there", { sent: false });
+        return this.get(to).node.status().committed;
+      },
       catchUp: (to: NodeId) =>
         ask(
           { type: "catchUp", to, proposals: 0 },

@@ -71,6 +71,11 @@ export class CommitTimer {
     return EQUAL_DISKS_RATIO * this.writeMs;
   }
 
+  /** The lag that a member with an equal disk can have, at the speed of the last commit. */
+  get lagAllowanceMs(): number {
+    return Math.min(EQUAL_DISKS_RATIO * this.lastMs, this.extensionMaxMs);
+  }
+
   onDurable(writeMs: number): void {
     this.writeMs = writeMs;
     this.longestMs = this.lastMs;

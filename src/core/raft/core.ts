@@ -10,6 +10,7 @@ import { CommitTimer } from "./commit-timer.ts";
 import { ConfigurationHistory } from "./configuration-history.ts";
 import { ElectionTimer, EXTENSION_ELECTIONS_MAX } from "./election-timer.ts";
 import { type Entry, type EntryKind, makeEntry } from "./entry.ts";
+import { Lag } from "./lag.ts";
 import { RaftLog } from "./log.ts";
 import { decodeConfiguration, isVoter, memberOf } from "./membership.ts";
 import type { MessageBody, Message, SnapshotTransfer, Write } from "./message.ts";
@@ -62,6 +63,8 @@ export class Core {
   readonly configurations: ConfigurationHistory;
   readonly reads = new ReadQueue();
   readonly times = new AnnouncedTimes();
+  /** The lag of the applied state behind the commit indexes of appends. */
+  readonly lag = new Lag();
   readonly commitTimer: CommitTimer;
   readonly electionTimer: ElectionTimer;
   now: Millis;

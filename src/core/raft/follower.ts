@@ -27,6 +27,7 @@ export function onAppend(core: Core, m: MessageOf<"append">): void {
     index <= log.committed && conflicts(log, index, term);
   if (contradicts({ index: m.prevIndex, term: m.prevTerm }) || m.entries.some(contradicts)) return;
   if (!follow(core, m.from)) return;
+  core.lag.note(m.commit, core.now, log.applied);
 
   if (!log.has(m.prevIndex, m.prevTerm)) {
     if (m.prevIndex < log.committed) {

@@ -6,7 +6,7 @@ import { memberOf, membersOf } from "./membership.ts";
 import type { MessageOf, ProposalRefusal, SnapshotTransfer } from "./message.ts";
 import { Progress } from "./progress.ts";
 import { quorumReached } from "./quorum.ts";
-import { hasCommittedInTerm, onMembersTick, advanceReconfiguration } from "./reconfigure.ts";
+import { hasCommittedInTerm, advanceReconfiguration } from "./reconfigure.ts";
 import type { Leader } from "./role.ts";
 import { onTransferTick, stepDown, advanceTransfer, transferFromSlowDisk } from "./transfer.ts";
 import type { Millis } from "../../lib/clock.ts";
@@ -87,6 +87,7 @@ function isBusy(core: Core, leader: Leader, data: readonly Uint8Array[]): boolea
 export function onLeaderTick(core: Core, leader: Leader, stalledMs: number): void {
   for (const progress of leader.progress.values()) {
     progress.heardAt = Math.min(progress.heardAt + stalledMs, core.now) as Millis;
+    progress.lag.note(core.log.committed, core.now, progress.matchIndex);
   }
   // Clients could not renew their leases during the pause, so cluster time does not include it.
   leader.startedAt = Math.min(leader.startedAt + stalledMs, core.now) as Millis;
@@ -97,7 +98,6 @@ export function onLeaderTick(core: Core, leader: Leader, stalledMs: number): voi
   const silence = core.now - lastQuorumContact(core, leader, core.now);
   if (silence >= core.electionTimer.timeoutMs()) return core.becomeFollower(core.term);
   onTransferTick(core, leader);
-  onMembersTick(core, leader);
   if (core.now > leader.heartbeatAt + core.options.heartbeatMs) core.missedHeartbeats += 1;
   if (core.now >= leader.heartbeatAt) sendHeartbeats(core, leader);
 }

@@ -12,6 +12,7 @@
  * sends more appends before the responses, within a window. In mode `snapshot` it sends no appends.
  */
 import { assert } from "../../lib/assert.ts";
+import { Lag } from "./lag.ts";
 import type { Window } from "./options.ts";
 import type { Millis } from "../../lib/clock.ts";
 import { asIndex, type Index } from "./types.ts";
@@ -60,11 +61,8 @@ export class Progress {
   transfer = 0;
   /** The last entry that the snapshot covers. */
   snapshotIndex: Index = asIndex(0);
-  /**
-   * Whether the follower caught up within the time limit when `measureCatchUp` last measured it.
-   */
-  keepsUp = false;
-  private round: { readonly target: Index; readonly startedAt: Millis };
+  /** The lag of `matchIndex`. */
+  readonly lag = new Lag();
   /** Whether a probe is awaiting its response. No other probe is sent before `retryAt`. */
   private waiting = false;
   private inflight: { readonly last: Index; readonly bytes: number }[] = [];
@@ -74,18 +72,8 @@ export class Progress {
     this.nextIndex = next;
     this.heardAt = now;
     this.retryAt = now;
-    this.round = { target: asIndex(next - 1), startedAt: now };
-  }
-
-  /**
-   * Measures whether the follower keeps up (§4.2.1 of the thesis): within `limitMs` it must get all
-   * entries that the log had when the measurement began. `last` is the end of the log now.
-   */
-  measureCatchUp(last: Index, now: Millis, limitMs: number): void {
-    const took = now - this.round.startedAt;
-    const isOver = this.matchIndex >= this.round.target;
-    if (isOver) this.round = { target: last, startedAt: now };
-    if (isOver || took > limitMs) this.keepsUp = isOver && took <= limitMs;
+    // The existing entries may have any age.
+    this.lag.note(next - 1, Number.NEGATIVE_INFINITY, this.matchIndex);
   }
 
   /** Discards the follower's progress, because it may have lost its log. */

@@ -37,7 +37,7 @@ import {
  *   member's profile is still uncommitted. The caller should retry soon.
  * - `in_progress`: another change is in progress.
  * - `behind`: the nodes `ids` are down or have not caught up, so they cannot become voters.
- * - `unsafe`: the voters `ids` are down, and the others would be no majority after the change.
+ * - `unsafe`: the voters `ids` do not keep up, and the others would be no majority afterwards.
  */
 export type ChangeRefusal =
   | { readonly refused: "not_leader" }
@@ -106,20 +106,12 @@ function mayLeaveJoint(core: Core, leader: Leader): boolean {
   });
 }
 
-/** Measures which members keep up with the log. */
-export function onMembersTick(core: Core, leader: Leader): void {
-  const limitMs = Math.max(core.options.electionMs, core.commitTimer.allowedMs(core.now));
-  for (const progress of leader.progress.values()) {
-    progress.measureCatchUp(core.log.lastIndex, core.now, limitMs);
-  }
-}
-
 /**
  * Promotes joining learners that have caught up. A refused promotion is retried on the next drain.
  */
 function promoteCaughtUpLearners(core: Core, leader: Leader): void {
   const joined = core.configuration.members.filter(
-    ({ id, isJoining }) => isJoining && isActive(core, leader, id) && keepsUp(leader, id),
+    ({ id, isJoining }) => isJoining && keepsUp(core, leader, id),
   );
   if (joined.length === 0) return;
   changeMembers(
@@ -170,26 +162,23 @@ function checkQuorumSafety(
   leader: Leader,
   target: Configuration,
 ): ChangeRefusal | null {
-  const { configuration } = core;
-  const isNew = (id: NodeId) => !configuration.voters.includes(id);
-  const isReady = (id: NodeId) => keepsUp(leader, id) && isActive(core, leader, id);
-  const behind = target.voters.filter((id) => isNew(id) && !isReady(id));
+  const missing = target.voters.filter((id) => !keepsUp(core, leader, id));
+  const behind = missing.filter((id) => !core.configuration.voters.includes(id));
   if (behind.length > 0) return { refused: "behind", ids: behind };
-  const missing = target.voters.filter((id) => !isActive(core, leader, id));
   const count = target.voters.length;
   if (count - missing.length < majority(count)) return { refused: "unsafe", ids: missing };
   return null;
 }
 
-function isActive(core: Core, leader: Leader, id: NodeId): boolean {
+/** Whether a member can be part of a quorum without delaying it (§4.2.1 of the thesis). */
+export function keepsUp(core: Core, leader: Leader, id: NodeId): boolean {
   if (id === core.id) return true;
   const progress = leader.progress.get(id);
   if (progress === undefined || progress.recoveringAs !== null) return false;
-  return core.now - progress.heardAt < core.options.electionMs && progress.matchIndex > 0;
-}
-
-function keepsUp(leader: Leader, id: NodeId): boolean {
-  return leader.progress.get(id)?.keepsUp === true;
+  const { now, options, electionTimer, commitTimer } = core;
+  const { heardAt, matchIndex, lag } = progress;
+  const isActive = now - heardAt < options.electionMs && matchIndex > 0;
+  return isActive && lag.ms(now, matchIndex) <= electionTimer.timeoutMs(commitTimer.lagAllowanceMs);
 }
 
 /**

@@ -1,6 +1,7 @@
 /** The read-only status of a Raft node, for operators and higher layers. */
 import type { Core } from "./core.ts";
 import { lastQuorumContact } from "./leader.ts";
+import { keepsUp } from "./reconfigure.ts";
 import type { Role } from "./role.ts";
 import type { Millis } from "../../lib/clock.ts";
 import {
@@ -36,6 +37,10 @@ export interface RaftStatus {
    * was no contact since startup.
    */
   readonly lastContactMs: number | null;
+  /** For how long this node has known of a committed entry that it has not applied. */
+  readonly lagMs: number;
+  /** See `CommitTimer.lagAllowanceMs`. */
+  readonly lagAllowanceMs: number;
   /** The current cluster time on the leader. On other nodes, the cluster time of the last entry. */
   readonly clusterTime: ClusterTime;
   /**
@@ -67,7 +72,7 @@ export interface FollowerStatus {
   readonly matchIndex: Index;
   /** Milliseconds since the member last responded to the leader, or 0 for the leader itself. */
   readonly lastContactMs: number;
-  /** Whether the member caught up with the log in time when that was last measured. */
+  /** Whether the member responds, and gets committed entries in time. */
   readonly keepsUp: boolean;
   readonly isRecovering: boolean;
 }
@@ -96,6 +101,8 @@ export function statusOf(core: Core, now: Millis, contactAt: number | null): Raf
     followers: followersOf(core, now),
     transferTo: role.kind === "leader" ? (role.transfer?.target ?? null) : null,
     lastContactMs: contact === null ? null : now - contact,
+    lagMs: core.lag.ms(now, log.applied),
+    lagAllowanceMs: core.commitTimer.lagAllowanceMs,
     clusterTime: core.clusterTime(),
     isRecovering: core.recovering !== null,
     isRolledBack: core.isRolledBack,
@@ -106,14 +113,15 @@ export function statusOf(core: Core, now: Millis, contactAt: number | null): Raf
   };
 }
 
-function followersOf({ role, id, log }: Core, now: Millis): readonly FollowerStatus[] | null {
+function followersOf(core: Core, now: Millis): readonly FollowerStatus[] | null {
+  const { role, id, log } = core;
   if (role.kind !== "leader") return null;
   const own = { id, matchIndex: log.durable, lastContactMs: 0, keepsUp: true, isRecovering: false };
   const others = [...role.progress].map(([peer, progress]) => ({
     id: peer,
     matchIndex: progress.matchIndex,
     lastContactMs: now - progress.heardAt,
-    keepsUp: progress.keepsUp,
+    keepsUp: keepsUp(core, role, peer),
     isRecovering: progress.recoveringAs !== null,
   }));
   return [own, ...others];

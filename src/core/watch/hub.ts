@@ -14,8 +14,8 @@ import { type WatchSink, Watcher, type WatchFailure } from "./watcher.ts";
 export interface WatchHubDeps {
   readonly store: KvStore;
   readonly clock: Clock;
-  /** Whether this node knows a leader. */
-  hasLeader(): boolean;
+  /** Whether this node may have missed changes for too long. */
+  isBehind(): boolean;
   readonly limits?: Partial<WatchLimits> | undefined;
 }
 
@@ -30,7 +30,7 @@ export interface WatchOptions {
   readonly messageBytes?: number;
   /** The idle time before a progress event is sent. Default: `WatchLimits.progressMs`. */
   readonly progressMs?: number;
-  /** Whether the watch ends when the node has had no leader for too long. Default: true. */
+  /** Whether the watch ends when the node is behind, or has no leader. Default: true. */
   readonly needsLeader?: boolean;
   /** See `Watcher.isPermitted`. Default: always permitted. */
   readonly isPermitted?: () => boolean;
@@ -69,8 +69,6 @@ export class WatchHub {
   readonly #live: LiveDelivery;
   readonly #catchUp: CatchUp;
   readonly #stopListening: () => void;
-  /** When a leader was last known; null while there are no watchers. */
-  #leaderSeenAt: number | null = null;
   #roundAt = Number.NEGATIVE_INFINITY;
   /** The time by which earlier pauses exceeded `roundMs`, up to `burstMs`. */
   #creditMs = 0;
@@ -262,7 +260,6 @@ export class WatchHub {
 
   /** The tick timer runs only while there are watchers. */
   #scheduleTick(): void {
-    if (this.#watchers.size === 0) this.#leaderSeenAt = null;
     if (this.#isTicking || this.#watchers.size === 0) return;
     this.#isTicking = true;
     this.#deps.clock.after(this.#limits.tickMs, () => {
@@ -275,13 +272,12 @@ export class WatchHub {
   /** Handles timeouts, progress events and keep-alives, for a bounded number of watchers. */
   #tick(): void {
     const now = this.#deps.clock.now();
-    if (this.#deps.hasLeader()) this.#leaderSeenAt = now;
-    else this.#leaderSeenAt ??= now;
-    const isCutOff = now - this.#leaderSeenAt >= this.#limits.leaderlessMs;
+    const isBehind = this.#deps.isBehind();
     let count = 0;
     for (const watcher of this.#watchers) {
       if (count === this.#limits.writesPerTurn) return;
-      const isOver = isCutOff && watcher.needsLeader;
+      const isNew = now - watcher.openedAt < this.#limits.graceMs;
+      const isOver = isBehind && watcher.needsLeader && !isNew;
       if (isOver) this.#fail(watcher, "NO_LEADER");
       if (isOver || this.#check(watcher, now)) count += 1;
     }

@@ -32,8 +32,8 @@ export interface WatchLimits {
   readonly keepAliveMs: number;
   /** A client that reads nothing for this long is disconnected. */
   readonly stallMs: number;
-  /** A node without a leader for this long ends its watches, because it may be missing changes. */
-  readonly leaderlessMs: number;
+  /** A node that is behind keeps a new watch for this long, so that it can read the history. */
+  readonly graceMs: number;
   /** How often the four timeouts above are checked. */
   readonly tickMs: number;
 }
@@ -57,6 +57,6 @@ export const watchLimits: WatchLimits = {
   keepAliveMs: 15_000,
   stallMs: 30_000,
   // Much longer than an election. The service raises it with the election timeout.
-  leaderlessMs: 10_000,
+  graceMs: 10_000,
   tickMs: 250,
 };

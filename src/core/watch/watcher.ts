@@ -6,7 +6,7 @@ import type { Selection } from "./selection.ts";
 
 /**
  * Why a watch ended. REVISION_COMPACTED: its next changes are compacted. PERMISSION_DENIED: the
- * client may no longer read the keys. NO_LEADER: this node may be partitioned and missing changes.
+ * client may no longer read the keys. NO_LEADER: this node has no leader, or is far behind it.
  * After NO_LEADER or SHUTTING_DOWN, the client can resume from its last event, later or on another
  * node.
  */
@@ -82,8 +82,9 @@ export class Watcher {
   progressFrom: number | null = 0;
   /** The idle time before a progress event is sent. */
   readonly progressMs: number;
-  /** Whether the watch ends when the node has had no leader for too long. */
+  /** Whether the watch ends when the node is behind, or has no leader. */
   readonly needsLeader: boolean;
+  readonly openedAt: number;
   /** Whether the client may still read these keys. Called after users or roles change. */
   readonly isPermitted: () => boolean;
   /** The cluster time at which the client's token expires, which ends the watch. */
@@ -103,6 +104,7 @@ export class Watcher {
     this.isPermitted = options.isPermitted;
     this.endsAt = options.endsAt;
     this.cursor = options.cursor;
+    this.openedAt = now;
     this.sentAt = now;
     this.keptAliveAt = now;
   }

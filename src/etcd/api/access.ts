@@ -7,7 +7,7 @@ import { ServiceError } from "../../net/request/errors.ts";
 import { TIMEOUT_DEFAULT_MS } from "../../net/request/limits.ts";
 import { etcdError } from "./errors.ts";
 import { Election } from "../proto/election_pb.ts";
-import { Auth, KV, Watch } from "../proto/etcd_pb.ts";
+import { Auth, KV, Lease, Watch } from "../proto/etcd_pb.ts";
 import { Health } from "../proto/health_pb.ts";
 import { Lock } from "../proto/lock_pb.ts";
 
@@ -54,6 +54,15 @@ export class CallAccess {
    */
   onLeaderLoss(run: () => void): () => void {
     return this.#gate.service?.leaderLoss.whenCutOff(run) ?? (() => {});
+  }
+
+  /** Throws if this node is behind, or calls `run` when it is. Returns a cancel function. */
+  requireProgress(method: DescMethod, run: () => void): () => void {
+    const lag = this.#gate.service?.lag;
+    // A renewal has its own timeout, and "no leader" makes etcd's Go client drop some leases.
+    if (lag === undefined || method === Lease.method.leaseKeepAlive) return () => {};
+    if (lag.isBehind) throw etcdError("noLeader");
+    return lag.whenBehind(run);
   }
 
   /**

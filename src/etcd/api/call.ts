@@ -294,16 +294,16 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     this.#transport.abort();
   }
 
-  /**
-   * Ends a long-lived call at its deadline, or when it requires a leader and this node has lost it.
-   */
+  /** Ends a long-lived call at its deadline, or if it requires a leader and cannot follow one. */
   #enforceDeadlineAndLeader(): void {
     const { access } = this.#target;
     this.endAtDeadline();
     if (!this.#caller.needsLeader) return;
     // The leader may have been lost while the call was admitted.
     access.requireLeader();
-    this.onClose(access.onLeaderLoss(() => this.scope.fail(etcdError("noLeader"))));
+    const fail = (): void => this.scope.fail(etcdError("noLeader"));
+    this.onClose(access.onLeaderLoss(fail));
+    this.onClose(access.requireProgress(this.#target.served.method, fail));
   }
 
   /**

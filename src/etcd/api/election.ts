@@ -95,7 +95,6 @@ async function observe(
       kinds: new Set(EVENT_KINDS),
       withPrevious: false,
     },
-    needsLeader: false,
     onChange: () => changed.resolve(),
     onEnd: (error) => exchange.end(error),
   });

@@ -89,7 +89,8 @@ export async function waitUntilFirstInQueue(
   } catch (error) {
     // Do not delete the key: the client retries on another node, and a late delete would release
     // its lock.
-    if (backend.gate.service?.leaderLoss.isCutOff !== true) await place.leave();
+    const { service } = backend.gate;
+    if (!service?.leaderLoss.isCutOff && !service?.lag.isBehind) await place.leave();
     throw error;
   }
 }
@@ -123,11 +124,10 @@ async function untilOldest(
       if (problem !== null) throw problem as RpcError;
       if (!service.locks.queues.has(key)) throw etcdError("leaseNotFound");
       if (oldest === null || oldest.createRevision >= createRevision) return;
-      // The watch ends the wait if the client loses permission or this node loses its leader.
+      // The watch ends the wait if the client loses permission or this node falls behind.
       const selection = { key, kinds: REMOVAL_EVENTS, withPrevious: false };
       watch ??= watchChanges(backend, context, {
         selection,
-        needsLeader: true,
         onChange: () => turn.resolve(),
         onEnd,
       });
@@ -174,8 +174,6 @@ async function grant(backend: Backend, call: Call): Promise<LeaseId> {
 
 interface ChangeSubscription {
   readonly selection: Selection;
-  /** Whether the watch ends when this node has been without a leader for too long. */
-  readonly needsLeader: boolean;
   readonly onChange: () => void;
   /** Called when the watch fails, such as on shutdown or when the client loses permission. */
   readonly onEnd: (error: RpcError) => void;
@@ -185,7 +183,7 @@ interface ChangeSubscription {
 export function watchChanges(
   backend: Backend,
   context: CallContext,
-  { selection, needsLeader, onChange, onEnd }: ChangeSubscription,
+  { selection, onChange, onEnd }: ChangeSubscription,
 ): Watch {
   const sink = notifyingSink({
     onChange,
@@ -198,5 +196,5 @@ export function watchChanges(
   const progressMs = Number.POSITIVE_INFINITY;
   const { service } = backend;
   const since = service.revision;
-  return service.watch({ selection, since, progressMs, needsLeader, sink }, context.call);
+  return service.watch({ selection, since, progressMs, sink }, context.call);
 }

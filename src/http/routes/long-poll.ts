@@ -7,7 +7,7 @@ import { type Call, callWithTimeout, type ReadCall, toReadCall } from "../../net
 import { ServiceError } from "../../net/request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { WithExpiry } from "../../service/reads.ts";
-import { accessRefused, conditionFailed } from "../../service/refusals.ts";
+import { accessRefused, behindError, conditionFailed } from "../../service/refusals.ts";
 import { notifyingSink } from "../../core/watch/notifying-sink.ts";
 import { EVENT_KINDS } from "../../core/watch/selection.ts";
 import type { WatchFailure } from "../../core/watch/watcher.ts";
@@ -180,6 +180,6 @@ function errorOf({ code }: WatchFailure): ServiceError | null {
   // Report a change, so that the current state is read again.
   if (code === "REVISION_COMPACTED") return null;
   if (code === "PERMISSION_DENIED") return accessRefused(code);
-  const text = code === "NO_LEADER" ? "no leader is known" : "this node is shutting down";
-  return new ServiceError(code, text);
+  if (code === "NO_LEADER") return behindError();
+  return new ServiceError(code, "this node is shutting down");
 }

@@ -11,7 +11,7 @@ import {
   SNAPSHOT_CHUNK_BYTES_MAX,
 } from "./protocol.ts";
 import { reportReply } from "./report-codec.ts";
-import { copiedBytes, type ChecksummedCodec, checksummed, text, tuple } from "./wire.ts";
+import { copiedBytes, type ChecksummedCodec, checksummed, index, text, tuple } from "./wire.ts";
 
 export interface PeerCall<Request = unknown, Reply = unknown> {
   readonly path: string;
@@ -158,6 +158,13 @@ export const PEER_CALLS = {
     bytesMax: KIB,
     request: checksummed(schemas.trafficRequest),
     reply: checksummed(schemas.trafficReply),
+  }),
+  /** Asks a node for its commit index, which needs no quorum. Releases before 0.8.0 lack this. */
+  commitIndex: call({
+    path: "/raft/v1/commit-index",
+    bytesMax: KIB,
+    request: nothing,
+    reply: checksummed(tuple(index)),
   }),
 } as const;
 

@@ -29,9 +29,7 @@ export type Consistency = "linearizable" | "lease" | "stale";
 export interface ReadCall extends Call {
   /** If the leader has no lease, a `lease` read becomes a `linearizable` one. */
   readonly consistency: Consistency;
-  /**
-   * A stale read fails if the last contact with the leader is older than this. Null means no limit.
-   */
+  /** A stale read fails if the node's lag is longer than this. Null means no limit. */
   readonly maxStaleMs: number | null;
   /** If set, the read waits until the store has reached this revision. */
   readonly minRevision: number | null;

@@ -110,6 +110,8 @@ interface ServiceErrorOptions {
   readonly details?: ErrorDetails;
   readonly cause?: Error;
   readonly isReplay?: boolean;
+  /** Overrides the code's default, for a write that is safe to repeat. */
+  readonly retryable?: boolean;
 }
 
 /** A request that failed, or whose outcome is unknown. The message is for the client's user. */
@@ -119,20 +121,18 @@ export class ServiceError extends Error {
   readonly details: ErrorDetails;
   /** Whether this is the stored result of an earlier request with the same idempotency key. */
   readonly isReplay: boolean;
+  readonly retryable: boolean;
 
   constructor(code: ErrorCode, message: string, options: ServiceErrorOptions = {}) {
     super(message, options.cause === undefined ? {} : { cause: options.cause });
     this.code = code;
     this.details = options.details ?? {};
     this.isReplay = options.isReplay ?? false;
+    this.retryable = options.retryable ?? ERROR_DEFINITIONS[code].retryable;
   }
 
   get outcome(): FailureOutcome {
     return ERROR_DEFINITIONS[this.code].outcome;
-  }
-
-  get retryable(): boolean {
-    return ERROR_DEFINITIONS[this.code].retryable;
   }
 }
 

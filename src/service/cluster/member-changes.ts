@@ -83,7 +83,7 @@ export function asMemberError(refusal: FinalRefusal): ServiceError {
     case "unsafe": {
       const text =
         `the change would leave too few available voters for a quorum: ${listOf(refusal.ids)} ` +
-        "would have to respond";
+        "would have to respond and keep up with the log";
       return new ServiceError("UNSAFE_CHANGE", text);
     }
     case "problem":

@@ -7,6 +7,7 @@ import type { ReadProof } from "../../core/driver/read-batches.ts";
 import type { Index, NodeId } from "../../core/raft/types.ts";
 import type { Call, Consistency, ReadCall } from "../../net/request/call.ts";
 import { asServiceError, NotLeaderError, ServiceError } from "../../net/request/errors.ts";
+import type { LagMonitor } from "./lag-monitor.ts";
 import type { LeaderCalls, ReadIndex } from "./leader-calls.ts";
 import { LeaderRequest } from "./leader-request.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
@@ -18,6 +19,7 @@ export interface ReadBarrierDeps {
   readonly store: KvStore;
   readonly leaders: LeaderWatch;
   readonly readIndexes: Pick<LeaderCalls<ReadProof, ReadIndex>, "submit">;
+  readonly lag: Pick<LagMonitor, "ms" | "track">;
   readonly clock: Clock;
   readonly clientUrlOf: (id: NodeId) => string | null;
   readonly load: ClientRequestStats;
@@ -72,7 +74,7 @@ export class ReadBarrier {
     const startedAt = clock.now();
     const { consistency, maxStaleMs, minRevision, deadline, since = 0, mayBeAhead } = call;
     const isStale = consistency === "stale";
-    if (isStale && maxStaleMs !== null) this.#checkContact(maxStaleMs);
+    if (isStale && maxStaleMs !== null) this.#checkLag(maxStaleMs);
     if (!isStale && !call.mayForward) await this.checkForwarding(call);
     const wanted = consistency === "lease" ? "lease" : "quorum";
     const proof = isStale ? null : await this.waitForReadIndex(deadline, wanted);
@@ -134,10 +136,10 @@ export class ReadBarrier {
   }
 
   /** Like `waitForReadIndex`, but resolves to false instead of rejecting. */
-  async tryWaitForReadIndex(timeoutMs: number): Promise<boolean> {
+  tryWaitForReadIndex(timeoutMs: number): Promise<boolean> {
     const deadline = (this.#deps.clock.now() + timeoutMs) as Millis;
-    const proof = await this.waitForReadIndex(deadline).catch(asServiceError);
-    return !(proof instanceof ServiceError);
+    const result = this.waitForReadIndex(deadline).catch(asServiceError);
+    return this.#deps.lag.track(result.then((proof) => !(proof instanceof ServiceError)));
   }
 
   /**
@@ -159,11 +161,11 @@ export class ReadBarrier {
     load.reads.observe(now, now - startedAt);
   }
 
-  #checkContact(maxStaleMs: number): void {
-    const { lastContactMs } = this.#deps.node.status();
-    if (lastContactMs !== null && lastContactMs <= maxStaleMs) return;
-    const when = lastContactMs === null ? "never" : `${Math.ceil(lastContactMs)} ms ago`;
-    throw new ServiceError("TOO_STALE", `this node's last contact with a leader: ${when}`);
+  #checkLag(maxStaleMs: number): void {
+    const { ms } = this.#deps.lag;
+    if (ms <= maxStaleMs) return;
+    const when = Number.isFinite(ms) ? `for ${Math.ceil(ms)} ms` : "since its start";
+    throw new ServiceError("TOO_STALE", `this node has not caught up with a leader ${when}`);
   }
 
   /**

@@ -13,6 +13,8 @@ import type { KvStore } from "../../core/kv/store.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Call } from "../../net/request/call.ts";
 import { ServiceError } from "../../net/request/errors.ts";
+import type { LagMonitor } from "../cluster/lag-monitor.ts";
+import { behindError } from "../refusals.ts";
 import {
   keyCompare,
   enqueueCommand,
@@ -30,6 +32,7 @@ import type { WaiterLeases } from "./waiter-leases.ts";
 export interface AcquisitionDeps {
   readonly store: Pick<KvStore, "get" | "clusterTime">;
   readonly clock: Clock;
+  readonly lag: Pick<LagMonitor, "isBehind" | "whenBehind">;
   readonly queues: LockQueues;
   readonly leases: WaiterLeases;
   readonly writer: LockWriter;
@@ -116,10 +119,12 @@ export class Acquisition {
   }
 
   async #waitInQueue(): Promise<KeyValue> {
-    const { clock, store, queues, isClosed } = this.#deps;
+    const { clock, store, queues, lag, isClosed } = this.#deps;
     const { waitMs, keepsPlace = false } = this.#request;
     const until = (clock.now() + waitMs) as Millis;
     for (;;) {
+      // This node would not see the key deleted, so it lets the key expire.
+      if (lag.isBehind) throw behindError();
       const queue = queues.at(this.#prefix);
       const own = store.get(this.#key);
       if (this.#call.scope?.isClosed === true || queue === null) return this.#giveUp();
@@ -164,18 +169,20 @@ export class Acquisition {
     if (own.modRevision === this.#revision) this.#revision = revision;
   }
 
-  /** Resolves when the key may be the oldest or deleted, at `until`, or if the client is gone. */
+  /** Resolves when the key may be the oldest or deleted, at `until`, or if the wait must end. */
   #waitForWakeup(until: Millis): Promise<void> {
-    const { clock, queues } = this.#deps;
+    const { clock, queues, lag } = this.#deps;
     return new Promise((resolve) => {
       const finish = () => {
         stopTimer();
         stopWaiting();
+        stopMonitoring();
         stopListening?.();
         resolve();
       };
       const stopTimer = clock.after(Math.ceil(until - clock.now()), finish);
       const stopWaiting = queues.whenFirstInQueue(this.#prefix, this.#key, finish);
+      const stopMonitoring = lag.whenBehind(finish);
       const stopListening = this.#call.scope?.onClose(finish);
     });
   }
@@ -241,8 +248,11 @@ export class Acquisition {
 /** Marks an error's outcome as unknown, because the key stays queued and may still get the lock. */
 function withUnknownOutcome(error: unknown): unknown {
   if (!(error instanceof ServiceError)) return error;
-  const isOver = error.code === "LOCK_HELD" || error.code === "SHUTTING_DOWN";
-  if (isOver || error.outcome === "unknown") return error;
+  if (error.code === "LOCK_HELD" || error.code === "SHUTTING_DOWN") return error;
+  const isUnknown = error.outcome === "unknown";
+  // Unlike other writes, a request for a lock is safe to repeat.
+  const retryable = isUnknown || error.retryable || error.code === "MEMBER_REMOVED";
+  const code = isUnknown ? error.code : "COMMIT_TIMEOUT";
   const text = `the request for the lock stays in its queue: ${error.message}`;
-  return new ServiceError("COMMIT_TIMEOUT", text, { cause: error });
+  return new ServiceError(code, text, { cause: error, retryable });
 }

@@ -13,7 +13,7 @@ import type { Call } from "../../net/request/call.ts";
 import { ServiceError } from "../../net/request/errors.ts";
 import { workingMemoryBytes } from "../../net/request/limits.ts";
 import { waitForFirstSlice } from "../../net/request/slices.ts";
-import { Acquisition } from "./acquisition.ts";
+import { Acquisition, type AcquisitionDeps } from "./acquisition.ts";
 import { findHeldSince } from "./holder.ts";
 import {
   ALL_LOCKS,
@@ -39,6 +39,7 @@ import { WaiterLeases, type WaiterLeasesDeps } from "./waiter-leases.ts";
 export interface LocksDeps extends LockWriterDeps, WaiterLeasesDeps {
   readonly store: KvStore;
   readonly node: LockQueuesDeps["node"];
+  readonly lag: AcquisitionDeps["lag"];
   readonly scheduler: Scheduler;
   readonly readBarrier: ReadBarrier;
 }
@@ -117,10 +118,10 @@ export class Locks {
     writer.authorizeRead(request.name);
     this.#checkQueue(request);
     if (request.waitMs > 0) keepWaiter(call);
-    const { store, clock } = this.#deps;
+    const { store, clock, lag } = this.#deps;
     const { queues } = this;
     const isClosed = () => this.#isClosed;
-    const deps = { store, clock, queues, leases: this.#waiterLeases, writer, isClosed };
+    const deps = { store, clock, lag, queues, leases: this.#waiterLeases, writer, isClosed };
     const { held, isReplay } = await new Acquisition(deps, request, call).run();
     return { ...lockOf(held), isReplay };
   }

@@ -154,62 +154,6 @@ describe("snapshot mode", () => {
   });
 });
 
-describe("keepsUp, the check that a learner has caught up,", () => {
-  const LIMIT = 100;
-  const note = (progress: Progress, last: number, now: number) => {
-    progress.measureCatchUp(asIndex(last), now as Millis, LIMIT);
-    return progress.keepsUp;
-  };
-
-  test("is false until the follower has all entries from the start of the round", () => {
-    const progress = probing(8);
-    expect(note(progress, 9, 50)).toBe(false);
-    progress.noteAck(asIndex(6));
-    expect(note(progress, 9, 60)).toBe(false);
-    progress.noteAck(asIndex(7));
-    expect(note(progress, 9, 100)).toBe(true);
-  });
-
-  test("is false after a slow round, and true after a fast one", () => {
-    const progress = probing(8);
-    progress.noteAck(asIndex(7));
-    expect(note(progress, 30, 101)).toBe(false);
-    progress.noteAck(asIndex(29));
-    expect(note(progress, 40, 150)).toBe(false);
-    progress.noteAck(asIndex(30));
-    expect(note(progress, 40, 201)).toBe(true);
-  });
-
-  test("becomes false when a round exceeds the limit", () => {
-    const progress = probing(8);
-    progress.noteAck(asIndex(7));
-    expect(note(progress, 20, 10)).toBe(true);
-    expect(note(progress, 30, 110)).toBe(true);
-    expect(note(progress, 30, 111)).toBe(false);
-    // The slow round ends only when its target is reached, and still counts as too slow.
-    progress.noteAck(asIndex(20));
-    expect(note(progress, 40, 112)).toBe(false);
-    progress.noteAck(asIndex(40));
-    expect(note(progress, 50, 212)).toBe(true);
-  });
-
-  test("stays true while the log is idle", () => {
-    const progress = replicating(7);
-    expect([note(progress, 7, 90), note(progress, 7, 180), note(progress, 7, 270)]).toEqual([
-      true,
-      true,
-      true,
-    ]);
-  });
-
-  test("counts entries replicated during recovery, until another recovery starts", () => {
-    const progress = recovering(8);
-    expect(note(progress, 8, 10)).toBe(true);
-    progress.startRecovering("y");
-    expect([note(progress, 8, 20), note(progress, 8, 111)]).toEqual([true, false]);
-  });
-});
-
 test("ackedIndex <= matchIndex < nextIndex holds under random operations", () => {
   const random = new Prng("progress");
   let replicated = 0;

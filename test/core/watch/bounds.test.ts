@@ -214,7 +214,7 @@ describe("event delivery", () => {
     opened.client.room = 2;
     fixture.transact(Array.from({ length: 30 }, (_, at) => ({ name: `k${at}`, value: "v" })));
     fixture.clock.pass(SETTLE_MS);
-    fixture.hasLeader = false;
+    fixture.isBehind = true;
     fixture.clock.pass(12_000);
     const { messages } = opened.client.reader;
     expect(messages.at(-1)?.data).toMatchObject({ code: "NO_LEADER" });

@@ -151,7 +151,7 @@ export class WatchFixture {
   readonly store: KvStore;
   readonly hub: WatchHub;
   /** Whether the node knows a leader. */
-  hasLeader = true;
+  isBehind = false;
   /** The highest compaction revision. */
   compacted = 0;
   readonly #keys = new Map<string, EventKeyValue>();
@@ -160,7 +160,7 @@ export class WatchFixture {
     // The threshold of 0 stores every range delete as one change, however few keys it has.
     this.store = new KvStore(0, guard);
     const { store, clock } = this;
-    this.hub = new WatchHub({ store, clock, hasLeader: () => this.hasLeader, limits });
+    this.hub = new WatchHub({ store, clock, isBehind: () => this.isBehind, limits });
   }
 
   put(name: string, value: string): void {

@@ -113,24 +113,19 @@ describe("progress events", () => {
     expect(opened.client.reader.comments).toBe(2);
   });
 
-  test("continue during an election, but end with NO_LEADER after the timeout", () => {
+  test("end with NO_LEADER when the node is behind, unless the watch is new", () => {
     const fixture = new WatchFixture();
-    fixture.hasLeader = false;
     const opened = fixture.open();
-    fixture.clock.pass(9_000);
-    fixture.hasLeader = true;
-    fixture.clock.pass(9_000);
-    fixture.hasLeader = false;
-    fixture.clock.pass(9_000);
+    fixture.clock.pass(20_000);
     expect(opened.client.failure).toBeNull();
-    fixture.clock.pass(1_500);
+    fixture.isBehind = true;
+    fixture.clock.pass(250);
     expect(opened.client.failure).toMatchObject({ code: "NO_LEADER" });
     expect(fixture.hub.count).toBe(0);
-    // A new watch gets the full timeout again.
     const next = fixture.open();
     fixture.clock.pass(9_000);
     expect(next.client.failure).toBeNull();
-    fixture.hasLeader = true;
+    fixture.isBehind = false;
     fixture.clock.pass(9_000);
     expect(next.client.failure).toBeNull();
   });
@@ -176,7 +171,7 @@ describe("progress events", () => {
     const options = { progressMs: 1_000, needsLeader: false };
     const often = fixture.openFor(client, options) as OpenedWatch;
     const seldom = fixture.open();
-    fixture.hasLeader = false;
+    fixture.isBehind = true;
     fixture.clock.pass(10_400);
     expect(progressIdsOf(often).length).toBeGreaterThan(8);
     expect(progressIdsOf(seldom).length).toBeLessThan(3);

@@ -120,5 +120,6 @@ export const CALL_EXAMPLES = {
       { type: "foreign" },
     ],
   },
+  commitIndex: { request: [null], reply: [0, 2 ** 40] },
   catchUp: { request: [null], reply: [true, false] },
 };

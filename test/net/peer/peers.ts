@@ -215,6 +215,7 @@ function defaultHandlers(received: Message[]): PeerHandlers {
     swap: () => new Uint8Array(),
     catchUp: () => Promise.resolve(true),
     traffic: () => [],
+    commitIndex: () => 0,
     origin: () => ({ type: "foreign" }),
   };
 }

@@ -18,7 +18,7 @@ import { configurationOf } from "../../../src/core/raft/membership.ts";
 import type { Message, Ready, Write } from "../../../src/core/raft/message.ts";
 import { Raft } from "../../../src/core/raft/raft.ts";
 import type { Millis } from "../../../src/lib/clock.ts";
-import { asIndex, type HardState, type Index, type NodeId } from "../../../src/core/raft/types.ts";
+import { asIndex, type HardState, type NodeId } from "../../../src/core/raft/types.ts";
 import { copyOf, describe, describeEntry, renamed } from "./values.ts";
 import { emptySavedState } from "../../core/raft/defaults.ts";
 
@@ -344,15 +344,12 @@ interface Clock {
   lastTickAt: Millis;
 }
 
-interface CatchUpRound {
-  round: { target: Index; startedAt: Millis };
-}
-
 /** Resets all timestamps and write numbers, so that they do not distinguish states. */
 function normalizeTime(core: Core, writes: readonly PendingWrite[]): readonly PendingWrite[] {
   const clock = core as unknown as Clock;
   core.now = NOW;
   core.electionTimer["at"] = NOW;
+  core.lag["samples"].length = 0;
   core.mayVoteAt = NOW;
   core.heardLeaderAt = null;
   core.round = 0;
@@ -372,8 +369,7 @@ function normalizeTime(core: Core, writes: readonly PendingWrite[]): readonly Pe
       progress.retryAt = NEVER;
       if (progress.commitDueAt !== null) progress.commitDueAt = NEVER;
       // Replication lag matters only for membership changes, which the model omits.
-      progress.keepsUp = false;
-      (progress as unknown as CatchUpRound).round = { target: asIndex(0), startedAt: NOW };
+      progress.lag["samples"].length = 0;
     }
   }
   return writes.map((write) => {

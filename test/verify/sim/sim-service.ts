@@ -204,6 +204,8 @@ export class SimServices {
         call(peer, timeoutMs, (asked) =>
           acceptMembershipRequest(asked, { from: node.id, request }),
         ),
+      commitIndex: (peer, _request, timeoutMs) =>
+        call(peer, timeoutMs, async (asked) => asked.status().committed),
       catchUp: () => Promise.reject(new Error("simulated clients never change permissions")),
       digest: (peer, request, timeoutMs) =>
         call(peer, timeoutMs, (_asked, consistencyCheck) => consistencyCheck.respond(request)),

@@ -197,8 +197,8 @@ export const elections: readonly Mutation[] = [
     edits: [
       {
         file: leader,
-        from: "  if (silence >= core.electionTimer.timeoutMs()) return core.becomeFollower(core.term);\n",
-        to: "",
+        from: "silence >= core.electionTimer.timeoutMs()",
+        to: "silence < 0",
       },
     ],
     tests: ["test/integration/partition.e2e.test.ts"],

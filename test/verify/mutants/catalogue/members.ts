@@ -5,7 +5,6 @@ const change = "src/core/raft/change.ts";
 const core = "src/core/raft/core.ts";
 const history = "src/core/raft/configuration-history.ts";
 const leader = "src/core/raft/leader.ts";
-const progress = "src/core/raft/progress.ts";
 const quorum = "src/core/raft/quorum.ts";
 const raft = "src/core/raft/raft.ts";
 const reconfigure = "src/core/raft/reconfigure.ts";
@@ -277,19 +276,19 @@ export const members: readonly Mutation[] = [
     edits: [
       {
         file: reconfigure,
-        from: "keepsUp(leader, id) && isActive(core, leader, id);\n  const behind",
-        to: "keepsUp(leader, id);\n  const behind",
+        from: "now - heardAt < options.electionMs && matchIndex > 0",
+        to: "matchIndex > 0",
       },
     ],
   },
   {
     id: "M9-any-round-will-do",
-    breaks: "A node counts as caught up, however long its catch-up round took.",
+    breaks: "A node counts as caught up, however long it has lacked committed entries.",
     edits: [
       {
-        file: progress,
-        from: "this.keepsUp = isOver && took <= limitMs;",
-        to: "this.keepsUp = isOver;",
+        file: reconfigure,
+        from: "<= electionTimer.timeoutMs(commitTimer.lagAllowanceMs)",
+        to: "< Number.POSITIVE_INFINITY",
       },
     ],
   },

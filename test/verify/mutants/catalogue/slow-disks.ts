@@ -91,8 +91,8 @@ export const slowDisks: readonly Mutation[] = [
     edits: [
       {
         file: reconfigure,
-        from: "Math.max(core.options.electionMs, core.commitTimer.allowedMs(core.now))",
-        to: "core.options.electionMs",
+        from: "timeoutMs(commitTimer.lagAllowanceMs)",
+        to: "timeoutMs()",
       },
     ],
   },

@@ -2,7 +2,9 @@
 import type { Mutation } from "../mutation.ts";
 
 const live = "src/core/watch/live.ts";
+const monitor = "src/service/cluster/lag-monitor.ts";
 
+const lagTests = ["test/service/cluster/lag-monitor.test.ts"];
 const tests = ["test/core/watch"];
 
 export const watch: readonly Mutation[] = [
@@ -103,13 +105,33 @@ export const watch: readonly Mutation[] = [
     tests: ["test/core/watch/bounds.test.ts"],
   },
   {
+    id: "K9-late-heartbeats-count",
+    breaks: "A node on a slow link takes old heartbeats for recent ones.",
+    edits: [{ file: monitor, from: "unconfirmedMs > timeouts.peerMs", to: "unconfirmedMs < 0" }],
+    tests: lagTests,
+  },
+  {
+    id: "K9-slow-reads-end-watches",
+    breaks: "Watches end when reads time out on all members.",
+    edits: [{ file: monitor, from: "this.#unconfirmedSince = askedAt;", to: "" }],
+    tests: lagTests,
+  },
+  {
+    id: "K9-pause-ends-watches",
+    breaks: "Watches end after a pause of all members.",
+    edits: [
+      { file: monitor, from: "this.#observedMs + INTERVAL_MS", to: "Number.POSITIVE_INFINITY" },
+    ],
+    tests: lagTests,
+  },
+  {
     id: "K9-cut-off-and-quiet",
     breaks: "Watches never end on a partitioned node.",
     edits: [
       {
         file: "src/core/watch/hub.ts",
-        from: "const isCutOff = now - this.#leaderSeenAt >= this.#limits.leaderlessMs;",
-        to: "const isCutOff = false;",
+        from: "const isBehind = this.#deps.isBehind();",
+        to: "const isBehind = false;",
       },
     ],
     tests,

@@ -1,0 +1,173 @@
+/** When the clients of a lagging member learn of it, in simulated time. */
+import { describe, expect, test } from "vitest";
+import { notifyingSink } from "../../../src/core/watch/notifying-sink.ts";
+import { EVENT_KINDS } from "../../../src/core/watch/selection.ts";
+import { ReliableCluster } from "../../verify/sim/reliable-cluster.ts";
+import { leaderOf } from "../../verify/sim/sim-node.ts";
+import { keyFor, putOf } from "../lab.ts";
+
+async function start() {
+  const options = { nodes: 3, trailingEntries: 20, repeatPercent: 0, windowMessages: 100 };
+  const cluster = new ReliableCluster("lag", options);
+  const { nodes, events, network } = cluster;
+  const serviceOf = (node) => cluster.services.serviceOf(node);
+  for (const node of nodes) node.start();
+  await cluster.runFor(3_000);
+  for (const node of nodes) serviceOf(node).readProbe.start(node.life.jobs);
+  const leader = leaderOf(nodes);
+  const follower = nodes.find((node) => node !== leader);
+  const ended = [];
+  const watch = (node) => {
+    const onFailure = ({ code }) => ended.push(`${node.id} ${code}`);
+    const sink = notifyingSink({ onChange() {}, onFailure });
+    const selection = { key: keyFor("k"), kinds: new Set(EVENT_KINDS), withPrevious: false };
+    serviceOf(node).watch({ selection, since: serviceOf(node).revision, sink }, cluster.call());
+  };
+  nodes.forEach(watch);
+  await cluster.runFor(10_000);
+  const put = (bytes) => serviceOf(leader).write(putOf("k", "x".repeat(bytes)), cluster.call());
+  return {
+    cluster,
+    nodes,
+    network,
+    leader,
+    follower,
+    ended,
+    watch,
+    serviceOf,
+    /** The follower gets no further entries until it acknowledges these. */
+    async fillWindow() {
+      for (const bytes of [3_000, 3_000, 1]) await cluster.settle(put(bytes));
+    },
+    async writeFor(ms) {
+      for (const end = events.now + ms; events.now < end; await cluster.runFor(500))
+        put(1_000).catch(() => {});
+    },
+    /** Delays the messages to these nodes by a growing time, so that they never stop arriving. */
+    congest(targets, growth, delayMaxMs) {
+      const [startedAt, deliver] = [events.now, network.deliver.bind(network)];
+      network.deliver = (from, to, ...rest) => {
+        const isSlow = targets.some(({ id }) => id === to);
+        const ms = isSlow ? Math.min(growth * (events.now - startedAt), delayMaxMs) : 0;
+        events.after(ms, () => deliver(from, to, ...rest));
+      };
+    },
+    readStale(maxStaleMs) {
+      const call = { ...cluster.call(), consistency: "stale", maxStaleMs, minRevision: null };
+      const reading = serviceOf(follower).reads.get(keyFor("k"), null, call);
+      return reading.then(
+        () => "served",
+        ({ code }) => code,
+      );
+    },
+  };
+}
+
+const cutFrom = ({ network, nodes, follower }) =>
+  network.partition(nodes.map(({ id }) => `${follower.id}>${id}`));
+const cutTo = ({ network, nodes, follower }) =>
+  network.partition(nodes.map(({ id }) => `${id}>${follower.id}`));
+
+test.each([
+  ["a hung disk", 2_200, ({ follower }) => (follower.diskFaults.hangs = true)],
+  ["a link that only sends", 2_200, cutTo],
+  ["a link that only receives", 4_500, cutFrom],
+])("a follower with %s tells its clients within 15 s", async (_, staleAfterMs, inject) => {
+  const run = await start();
+  const { cluster, follower, ended } = run;
+  inject(run);
+  await run.fillWindow();
+  await cluster.runFor(staleAfterMs);
+  expect([await run.readStale(2_000), await run.readStale(6_000)]).toEqual(["TOO_STALE", "served"]);
+  await cluster.runFor(10_000 - staleAfterMs);
+  expect(ended).toEqual([]);
+  await cluster.runFor(5_000);
+  expect(ended).toEqual([`${follower.id} NO_LEADER`]);
+
+  follower.diskFaults.release();
+  run.network.heal();
+  await cluster.runFor(3_000);
+  expect(await run.readStale(200)).toBe("served");
+  run.watch(follower);
+  await cluster.runFor(15_000);
+  expect(ended).toHaveLength(1);
+});
+
+test("a follower whose heartbeats are as late as its entries tells its clients", async () => {
+  const run = await start();
+  run.congest([run.follower], 3, 120_000);
+  await run.writeFor(25_000);
+  expect(run.serviceOf(run.follower).raftStatus().lastContactMs).toBeLessThan(500);
+  expect(run.ended).toEqual([`${run.follower.id} NO_LEADER`]);
+  expect(await run.readStale(10_000)).toBe("TOO_STALE");
+  expect(() => run.watch(run.follower)).toThrow("is far behind");
+});
+
+test.each([
+  ["a partition", cutTo],
+  ["a pause", ({ follower }) => follower.pause(30_000, false)],
+])("after %s, heartbeats do not make old data count as recent", async (_, inject) => {
+  const run = await start();
+  const { node } = run.follower.life;
+  const receive = node.receive.bind(node);
+  node.receive = (messages) => receive(messages.filter(({ type }) => type !== "append"));
+  inject(run);
+  await run.writeFor(30_000);
+  run.network.heal();
+  await run.cluster.runFor(3_000);
+  expect(await run.readStale(20_000)).toBe("TOO_STALE");
+});
+
+test("a healthy follower always serves a max_stale of two heartbeats", async () => {
+  const run = await start();
+  for (let reads = 0; reads < 100; reads++) {
+    if (reads > 50) await run.fillWindow();
+    await run.cluster.runFor(53);
+    expect(await run.readStale(120)).toBe("served");
+  }
+});
+
+describe("no watch ends", () => {
+  test.each([3_000, 8_000, 60_000])("if all disks take %i ms for a sync", async (ms) => {
+    const run = await start();
+    for (const { diskFaults } of run.nodes) diskFaults.extraSyncMs = () => ms;
+    await run.writeFor(50_000);
+    expect(run.ended).toEqual([]);
+  });
+
+  test("if all disks hang before a new leader can commit, so that reads time out", async () => {
+    const run = await start();
+    const { cluster, nodes, leader, follower } = run;
+    leader.life.node.transfer(follower.id, () => {});
+    await cluster.runUntil("a new leader", 1_000, () => follower.leads);
+    for (const { diskFaults } of nodes) diskFaults.hangs = true;
+    await cluster.runFor(40_000);
+    expect(run.serviceOf(leader).readProbe.isPassing).toBe(false);
+    expect(run.ended).toEqual([]);
+  });
+
+  test("if all links are so slow that reads time out", async () => {
+    const run = await start();
+    run.congest(run.nodes, 0.2, 1_500);
+    await run.writeFor(50_000);
+    expect(run.serviceOf(run.follower).readProbe.isPassing).toBe(false);
+    expect(run.ended).toEqual([]);
+  });
+
+  test("if all processes are paused", async () => {
+    const run = await start();
+    for (const node of run.nodes) node.pause(node === run.follower ? 30_000 : 32_000, false);
+    await run.cluster.runFor(45_000);
+    expect(run.ended).toEqual([]);
+  });
+
+  test("if there is no leader for nine seconds", async () => {
+    const run = await start();
+    const { nodes, network, cluster } = run;
+    network.partition(nodes.flatMap((from) => nodes.map((to) => `${from.id}>${to.id}`)));
+    await cluster.runFor(9_000);
+    network.heal();
+    await cluster.runFor(15_000);
+    expect(run.ended).toEqual([]);
+  });
+});
