@@ -22,7 +22,7 @@ export const PARAMETERS: Readonly<Record<string, string>> = {
   keys_only: "omit the values",
   lease: "the id of a lease: the key is deleted when the lease expires or is revoked",
   limit: "the maximum number of keys and prefixes per page; 100 by default, 1,000 for a lease",
-  max_stale: "stale reads: fail if the last contact with the leader is older than this",
+  max_stale: "stale reads: fail if the node may have missed writes for longer than this",
   min_revision:
     "wait until the node has reached this revision, to read your own writes on any node; 400 " +
     "if it is more than 100,000 ahead of the cluster, 410 if it is from before a restore",
