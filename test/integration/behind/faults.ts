@@ -7,7 +7,12 @@ import { WINDOW_BYTES } from "./servers.ts";
 const OUTLAST_MS = 17_000;
 
 /** Writes more than a leader sends to a member that acknowledges nothing. */
-async function fillWindow({ healthy }) {
+async function fillWindow({ victim, healthy }) {
+  // A leader has all entries, so the window matters only once it has stepped down.
+  await until("another member leads", async () => {
+    await healthy.put("small", "x");
+    return victim.node.status().role !== "leader";
+  });
   for (let left = 3; left > 0; left--) await healthy.put("large", "x".repeat(WINDOW_BYTES));
 }
 

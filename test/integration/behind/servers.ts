@@ -80,7 +80,9 @@ export class Server {
       signal: new AbortController().signal,
       confirmOpenPorts: async (parts) => void (this.parts = parts),
     });
-    this.parts.opened.raft.core.options.window.bytes = WINDOW_BYTES;
+    const { options } = this.parts.opened.raft.core;
+    options.window.bytes = WINDOW_BYTES;
+    options.appendBytesMax = WINDOW_BYTES;
     await until(`${this.name} is ready`, async () => (await fetch(`${this.url}/readyz`)).ok);
   }
 

@@ -57,7 +57,9 @@ describe.concurrent("the clients of a member", () => {
     await expectOutcomes(context.expect, clients, (name, outcome) => {
       return outcome === CHANGE || (outcome === RETRYABLE && name in CLIENTS_OF_ONE);
     });
-    context.expect((await fetch(`${cluster.victim.url}/readyz`)).status).toBe(503);
+    await context.expect
+      .poll(() => fetch(`${cluster.victim.url}/readyz`))
+      .toHaveProperty("status", 503);
     // As in etcd, a watch that requires no leader stays open, unless the member has left.
     const hasLeft = fault === "a quarantine" || fault === "a removal";
     context.expect(plainWatch.outcome()).toBe(hasLeft ? RETRYABLE : null);
