@@ -16,7 +16,7 @@ import { hasProgressed, hasConverged } from "./convergence.ts";
 import { startFloods } from "./floods.ts";
 import { Joining } from "./joining.ts";
 import { Forger } from "./forger.ts";
-import { Liveness, livenessOptions } from "./liveness.ts";
+import { Liveness, type LivenessDeps, livenessOptions } from "./liveness.ts";
 import { MemberStates } from "./member-states.ts";
 import { SimNetwork } from "./network.ts";
 import { drawOptions, ELECTION_MS, type SwarmOptions } from "./options.ts";
@@ -70,6 +70,8 @@ export interface SimResult {
 const TRACE_LINES = 50;
 /** The percentage of runs in which an unauthenticated peer sends forged messages. */
 const FORGERY_PERCENT = 30;
+/** The percentage of liveness runs that end with an election that needs a recovered node. */
+const RECOVERED_VOTER_PERCENT = 50;
 const RECOVERY_TIMEOUT_MS = 60_000;
 const QUIET_MS = 2_000;
 const EVENTS_MAX = 5_000_000;
@@ -269,13 +271,19 @@ export class SimCluster {
   private async runLastingFaults(): Promise<void> {
     const { nodes, events, network, operators, services, clients, sessions, sometimes } = this;
     const parts = { nodes, events, network, operators, services, clients, sessions, sometimes };
-    await new Liveness({
+    const deps: LivenessDeps = {
       ...parts,
       configurations: this.checker.configurations,
       random: new Prng(`${this.scenario.seed}/lasting faults`),
       trace: (line) => this.trace(line),
       runWhile: (shouldContinue) => this.runWhile(shouldContinue),
-    }).run();
+      mayLose: (node) => this.troubles.mayLose(node),
+    };
+    await new Liveness(deps).run();
+    this.troubles.end();
+    if (!deps.random.chance(RECOVERED_VOTER_PERCENT)) return;
+    await this.runUntilProgress();
+    await new Liveness(deps).runWithRecoveredVoter();
     this.troubles.end();
   }
 

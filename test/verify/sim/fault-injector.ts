@@ -185,7 +185,7 @@ export class FaultInjector {
    * Allows data loss only if every possible configuration keeps an intact quorum to recover from. A
    * node that starts with a damaged disk considers only its bootstrap configuration.
    */
-  private mayLose(node: SimNode): boolean {
+  mayLose(node: SimNode): boolean {
     const { nodes, configurations, operators } = this.deps;
     if (operators.hasPendingChange || !node.canRecover) return false;
     const hasLost = (id: NodeId) =>

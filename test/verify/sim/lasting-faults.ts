@@ -51,6 +51,13 @@ export class LastingFaults {
     }
   }
 
+  /** Cuts all links between the two groups at once. */
+  separate(healthy: readonly SimNode[], faulty: readonly SimNode[]): void {
+    this.cutLinks(
+      healthy.flatMap((one) => faulty.flatMap(({ id }) => [`${one.id}>${id}`, `${id}>${one.id}`])),
+    );
+  }
+
   /** Stops renewing the faults. The caller restores the disks and the links. */
   end(): void {
     this.isOver = true;

@@ -1,5 +1,5 @@
 /** Invariant I14 under lasting faults: a healthy majority serves, whatever else is broken. */
-import { memberOf } from "../../../src/core/raft/membership.ts";
+import { isVoter, memberOf } from "../../../src/core/raft/membership.ts";
 import { assert } from "../../../src/lib/assert.ts";
 import type { Prng } from "../../support/prng.ts";
 import type { Clients } from "./clients.ts";
@@ -53,6 +53,8 @@ export interface LivenessDeps extends LastingFaultsDeps {
   readonly sessions: Sessions;
   readonly sometimes: RareStateCounter;
   readonly runWhile: (shouldContinue: () => boolean) => Promise<void>;
+  /** Whether the cluster could recover from the loss of this node's data. */
+  readonly mayLose: (node: SimNode) => boolean;
 }
 
 type Operation = "put" | "get";
@@ -79,7 +81,9 @@ export class Liveness {
       sessions.stop();
       await this.wait(20 * ELECTION_MS);
     } else if (random.chance(30)) await this.beginChange();
-    else if (random.chance(40)) await this.leaveBehind();
+    else if (random.chance(40)) {
+      await this.leaveBehind([random.pick(nodes.filter((node) => !node.leads))]);
+    }
     const majority = await this.pickMajority();
     this.majority = majority;
     trace(`lasting: ${majority.map(({ id }) => id).join(" ")} are healthy`);
@@ -95,6 +99,52 @@ export class Liveness {
     if (isIdle) clients.start();
   }
 
+  /**
+   * A follower loses its disk and recovers. A smallest majority that includes it then loses the
+   * leader. The cluster must be free of faults at the start.
+   */
+  async runWithRecoveredVoter(): Promise<void> {
+    const { nodes, configurations, random, sometimes, mayLose, trace } = this.deps;
+    const followers = nodes.filter(
+      (node) =>
+        node.isUp &&
+        !node.leads &&
+        this.isMember(node) &&
+        configurations.possible.every((config) => isVoter(config, node.id)),
+    );
+    const eligible = followers.filter(mayLose);
+    if (eligible.length === 0) return;
+    const recovered = random.pick(eligible);
+    await this.wipeAndRecover(recovered);
+    const others = nodes.filter((node) => node.isUp && !node.hasLost && !node.leads);
+    if (!others.includes(recovered) || !this.isMajority(others)) return;
+    const majority = this.smallestMajority(others, (node) => Number(node === recovered));
+    this.majority = majority;
+    trace(`lasting: ${recovered.id} has recovered, in ${majority.map(({ id }) => id).join(" ")}`);
+    // With the shortest log, the node must vote. With the longest, it must be elected.
+    const mustVote = random.chance(70);
+    await this.leaveBehind(mustVote ? [recovered] : majority.filter((node) => node !== recovered));
+    const faulty = nodes.filter((node) => !majority.includes(node));
+    this.faults.separate(majority, faulty);
+    if (faulty.some(({ leads }) => leads)) sometimes.saw("an election needed a recovered node");
+    await this.expectSteadyService(["put", "get"]);
+  }
+
+  private async wipeAndRecover(node: SimNode): Promise<void> {
+    const { events, random, runWhile } = this.deps;
+    node.stop("power");
+    node.lose("disk");
+    node.start();
+    const deadline = events.now + MAJORITY_TIMEOUT_MS;
+    await runWhile(() => node.hasLost && events.now < deadline);
+    assert(!node.hasLost, () => `${node.id} does not recover in a healthy cluster`);
+    // A restart clears what the recovery left in memory, and reads what it left on disk.
+    if (!node.isRunning || !random.chance(25)) return;
+    node.stop("power");
+    node.start();
+    await this.wait(2 * ELECTION_MS);
+  }
+
   private beginChange(): Promise<void> {
     const { operators, random } = this.deps;
     const type = random.pick(["join", "promote", "demote", "remove"] as const);
@@ -103,11 +153,11 @@ export class Liveness {
     return this.wait(random.between(1, 30));
   }
 
-  /** Isolates a follower for a while, so that it may need a snapshot from a faulty leader. */
-  private async leaveBehind(): Promise<void> {
-    const { nodes, network, random } = this.deps;
-    const at = nodes.indexOf(random.pick(nodes.filter((node) => !node.leads)));
-    network.partition(linksWhere(nodes.length, (from, to) => from === at || to === at));
+  /** Isolates followers for a while, so that they lack entries and may need a snapshot. */
+  private async leaveBehind(followers: readonly SimNode[]): Promise<void> {
+    const { nodes, network } = this.deps;
+    const isBehind = (at: number) => followers.includes(nodes[at]);
+    network.partition(linksWhere(nodes.length, (from, to) => isBehind(from) || isBehind(to)));
     await this.wait(8 * ELECTION_MS);
     network.partition([]);
   }
@@ -122,8 +172,16 @@ export class Liveness {
     assert(exists(), "no majority has its data");
     const leader = random.chance(80) ? leaderOf(nodes) : null;
     const ranks = new Map(nodes.map((node) => [node, node === leader ? -1 : random.below(1_000)]));
-    let majority = intact();
-    for (const node of majority.toSorted((a, b) => ranks.get(a) - ranks.get(b))) {
+    return this.smallestMajority(intact(), (node) => ranks.get(node));
+  }
+
+  /** Leaves out as many nodes as possible, those of the lowest rank first. */
+  private smallestMajority(
+    nodes: readonly SimNode[],
+    rankOf: (node: SimNode) => number,
+  ): readonly SimNode[] {
+    let majority = nodes;
+    for (const node of nodes.toSorted((a, b) => rankOf(a) - rankOf(b))) {
       const rest = majority.filter((other) => other !== node);
       if (this.isMajority(rest)) majority = rest;
     }

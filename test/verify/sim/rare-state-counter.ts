@@ -24,6 +24,7 @@ const RARE = [
   "a leader was replaced while all processes were slow",
   "lasting faults began during a membership change",
   "lasting faults began beside a learner",
+  "an election needed a recovered node",
   "a write waited for disk space",
   "all nodes were without power at once",
   "a wiped node completed recovery",

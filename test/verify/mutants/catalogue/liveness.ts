@@ -137,4 +137,16 @@ export const liveness: readonly Mutation[] = [
     edits: [{ file: quota, from: "now - this.#termStartedAt < timeouts.requestMs", to: "true" }],
     tests: ["test/service/cluster/quota-manager.test.ts"],
   },
+  {
+    id: "M13-recovered-never-votes",
+    breaks: "A node grants no vote after its recovery, although it still campaigns.",
+    edits: [
+      {
+        file: follower,
+        from: " || !mayGrant",
+        to: " || !mayGrant || core.recoveredIndex !== null",
+      },
+    ],
+    tests: ["test/verify/sim/sim.test.ts"],
+  },
 ];
