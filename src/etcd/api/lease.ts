@@ -57,7 +57,7 @@ export function leaseHandlers(backend: Backend): Handlers<typeof Lease> {
       const out = withHeader(header);
       out.number(2, id);
       out.number(3, Math.floor(leftMs / 1_000));
-      out.number(4, Math.floor(ttlMs / 1_000));
+      out.number(4, grantedSeconds(ttlMs));
       return (function* (): Encoding {
         yield* out.list(names, (to, key) => to.bytes(5, key));
         return out.finish();
@@ -76,6 +76,11 @@ export function leaseHandlers(backend: Backend): Handlers<typeof Lease> {
  */
 export function randomLeaseId(): number {
   return ID_MIN + randomInt(ID_MIN);
+}
+
+/** The HTTP API grants TTLs below a second, but etcd's clients take 0 for an expired lease. */
+function grantedSeconds(ttlMs: number): number {
+  return Math.max(1, Math.floor(ttlMs / 1_000));
 }
 
 function idFields(out: FieldWriter, id: LeaseId): void {
@@ -111,7 +116,7 @@ function keepAlive(backend: Backend, exchange: Exchange<typeof LeaseKeepAliveReq
     const { call, needsLeader } = exchange;
     const stopMonitoring = needsLeader ? service.leaderLoss.whenSilent(() => giveUp()) : undefined;
     const lease = await service.renew(toStoreLeaseId(ID), call).finally(stopMonitoring);
-    const TTL = lease === null ? 0n : BigInt(Math.floor(lease.ttlMs / 1_000));
+    const TTL = lease === null ? 0n : BigInt(grantedSeconds(lease.ttlMs));
     return { header, ID, TTL };
   };
   exchange.receive(
