@@ -107,13 +107,17 @@ async function sendSnapshot(
   backend: Backend,
   exchange: Exchange<typeof SnapshotRequestSchema>,
 ): Promise<void> {
+  let remaining = 0;
   const backup = await backend.service.backups.begin(readCallOf(exchange.call, true), (state) => {
     const warning = passwordWarning(state.fields);
     if (warning !== null) backend.warn(warning);
-    return etcdSnapshot(state);
+    return etcdSnapshot(state, (bytes) => (remaining = bytes));
   });
   for await (const blob of backup.pieces()) {
-    const response = encodeMessage(SnapshotResponseSchema, { blob, version: STORAGE_VERSION });
+    // As in etcd, the checksum is not counted. It follows the first message that says 0.
+    remaining = Math.max(0, remaining - blob.length);
+    const fields = { remainingBytes: BigInt(remaining), blob, version: STORAGE_VERSION };
+    const response = encodeMessage(SnapshotResponseSchema, fields);
     if (!exchange.send(response)) await exchange.scope.response.drained();
   }
   backup.release();

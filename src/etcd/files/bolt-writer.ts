@@ -55,10 +55,17 @@ export function boltRecord(key: string, value: Uint8Array): NewRecord {
   return { key, length: value.length, write: (out) => out.bytes(value) };
 }
 
-/** Yields the pages of the file. An empty chunk lets the consumer yield to the event loop. */
-export function* writeBolt(buckets: NewBuckets): Generator<Uint8Array, void> {
+/**
+ * Yields the pages of the file. An empty chunk lets the consumer yield to the event loop. `onSize`
+ * gets the file's size before its first page.
+ */
+export function* writeBolt(
+  buckets: NewBuckets,
+  onSize?: (bytes: number) => void,
+): Generator<Uint8Array, void> {
   const counted = new Layout();
   for (const _page of counted.pages(buckets)) yield EMPTY_CHUNK;
+  onSize?.(counted.pageCount * PAGE_BYTES);
   for (const id of [0, 1]) yield metaPage(id, counted);
   yield newPage({ id: FREELIST_PAGE, kind: PageKind.freelist, count: 0 }, 0).subarray(
     0,

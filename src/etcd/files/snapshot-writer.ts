@@ -32,9 +32,13 @@ interface Plan {
   readonly compactRevision: number;
 }
 
-/** Yields the snapshot in chunks, or empty chunks as pauses. Keep the view open until the end. */
+/**
+ * Yields the snapshot in chunks, or empty chunks as pauses. Keep the view open until the end.
+ * `onSize` gets the size without the checksum, before the first byte.
+ */
 export function* etcdSnapshot(
   state: Omit<FrozenStore, "chunks" | "release">,
+  onSize?: (bytes: number) => void,
 ): Generator<Uint8Array, void> {
   const { view, fields } = state;
   const plan = yield* planOf(view);
@@ -50,7 +54,7 @@ export function* etcdSnapshot(
     ...EMPTY_BUCKETS.map((name) => [name, () => []] as const),
   ]);
   const hash = createHash("sha256");
-  for (const pages of writeBolt(buckets)) {
+  for (const pages of writeBolt(buckets, onSize)) {
     if (pages.length === 0) yield PAUSE;
     for (let at = 0; at < pages.length; at += PIECE_BYTES_MAX) {
       const piece = pages.subarray(at, at + PIECE_BYTES_MAX);
