@@ -7,7 +7,7 @@ import { Backend } from "../../../src/etcd/api/backend.ts";
 import { addGateway } from "../../../src/etcd/api/gateway.ts";
 import { GrpcServer, messageBytesFor } from "../../../src/net/grpc/server.ts";
 import { Site } from "../../http/site.ts";
-import { Lab, type LabOptions } from "../../service/lab.ts";
+import { Lab, type LabNode, type LabOptions } from "../../service/lab.ts";
 import { freePorts } from "../../support/ports.ts";
 import { rpcMethodsOf } from "../../../src/etcd/api/call.ts";
 
@@ -30,7 +30,11 @@ export async function startEtcdSite(
 /** Serves the APIs on a follower of a three-node cluster. */
 export async function startEtcdFollower(options: LabOptions = {}) {
   const lab = await Lab.start(["n1", "n2", "n3"], options);
-  const node = await lab.follower();
+  return serveEtcdOn(lab, await lab.follower());
+}
+
+/** Serves the APIs on one node. Closing the result also closes the lab. */
+export function serveEtcdOn(lab: Lab, node: LabNode) {
   const site = new Site(node.id, {}, { isEtcd: true });
   site.gate.serve(node.service);
   return serveEtcd({ site, lab, node }, true);
