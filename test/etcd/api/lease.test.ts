@@ -8,8 +8,9 @@ import { overGrpc } from "./fields/transports.ts";
 test.each([500, 1_900])(
   "a lease of %i ms has a TTL of 1, as 0 means that it ended",
   async (ttlMs) => {
-    const { service, lab, url, close } = await startEtcdSite();
-    onTestFinished(close);
+    const site = await startEtcdSite();
+    const { service, lab, url } = site;
+    onTestFinished(() => site.close());
     lab.stopClock();
     await service.write({ type: "grant", id: 7, ttlMs }, within());
     const call = { url, requests: [{ ID: 7 }] };

@@ -18,8 +18,9 @@ import { methodOf, RpcStream } from "./rpc-client.ts";
 const VALUES = [1, 40_000, 300_000].map((length) => "v".repeat(length));
 
 async function messagesOf(transport: Transport, values: readonly string[]) {
-  const { service, url, close } = await startEtcdSite();
-  onTestFinished(close);
+  const site = await startEtcdSite();
+  const { service, url } = site;
+  onTestFinished(() => site.close());
   for (const [at, value] of values.entries()) await service.write(putOf(`${at}`, value), within());
   const responses = await transport({ url, method: Maintenance.method.snapshot, requests: [{}] });
   return responses.map(({ blob, remaining_bytes = 0 }) => ({
@@ -48,7 +49,7 @@ test.each([
   },
 );
 
-test("quorate restore reads what a client has saved when no bytes remain, but no less", async () => {
+test("quorate restore reads a snapshot without its checksum, but no shorter one", async () => {
   const messages = await messagesOf(overGrpc, VALUES);
   const folder = temporaryFolder();
   const restore = (count: number) => {
