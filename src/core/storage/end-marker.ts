@@ -19,10 +19,10 @@ export function isEndMarker(name: string): boolean {
 
 /** Returns a function that moves the marker. Its calls must not overlap. */
 export function endMarkerOn(disk: Disk, incarnation: string): MarkEnd {
-  let current = disk.list().find(isEndMarker);
   return ({ sequence, bytes }, done) => {
-    const previous = current;
-    current = `end-${sequence}-${bytes}-${incarnation}.mark`;
+    // A cleanup of empty files may have deleted the marker.
+    const previous = disk.list().find(isEndMarker);
+    const current = `end-${sequence}-${bytes}-${incarnation}.mark`;
     if (previous === undefined) disk.append(current, [], done);
     else disk.rename(previous, current, done);
   };
@@ -49,4 +49,9 @@ export function requireLog(disk: ReadableDisk, incarnation: string): void {
       `the end of the log is missing: it had reached byte ${bytes} of ${segmentName(marked)}`,
     );
   }
+}
+
+/** Whether the marker shows that this incarnation has written to the log. */
+export function isMarkedBy(disk: ReadableDisk, incarnation: string): boolean {
+  return disk.list().some((name) => MARKER.exec(name)?.[3] === incarnation);
 }

@@ -1,7 +1,7 @@
 /** What is salvaged from a damaged log: never a log that did not exist, and all that is safe. */
 import { expect, test } from "vitest";
 import { makeEntry } from "../../../src/core/raft/entry.ts";
-import { endMarkerOn, requireLog } from "../../../src/core/storage/end-marker.ts";
+import { endMarkerOn, isEndMarker, requireLog } from "../../../src/core/storage/end-marker.ts";
 import { salvage } from "../../../src/core/storage/salvage.ts";
 import { segmentName } from "../../../src/core/storage/segment.ts";
 import { Prng } from "../../support/prng.ts";
@@ -90,6 +90,13 @@ test("the end marker reveals a lost segment with a confirmed write, but not a cr
     // An earlier release leaves the marker behind when it starts a new log.
     requireLog(crashed, "second");
   });
+});
+
+test("an end marker that is deleted under a running node returns with the next segment", () => {
+  const rig = markedLog();
+  rig.disk.corrupt(rig.disk.list().find(isEndMarker), null);
+  writeNow(rig, { entries: [entry(5, 1)] });
+  expect(rig.disk.list().filter(isEndMarker)).toEqual(["end-2-512-first.mark"]);
 });
 
 test("the scrub knows of a written batch while the end marker is still moving", () => {
