@@ -8,7 +8,9 @@ import type { Inspection } from "../server/bootstrap/inspect.ts";
 import { byteStringToBytes, MalformedError } from "../lib/bytes.ts";
 import { decodeRecoveryRequest, type Entry } from "../core/raft/entry.ts";
 import { decodeConfiguration } from "../core/raft/membership.ts";
-import { oneLine } from "../lib/text.ts";
+import { oneLine, stepsOnLines } from "../lib/text.ts";
+
+const TABLE_ROWS_MAX = 1_000;
 
 /** Prints tables or JSON, with the entries `from` to `to`. */
 export function printDirectoryReport(
@@ -42,19 +44,28 @@ export function printDirectoryReport(
       return { snapshot: name, index, term, revision, compact_revision: compactRevision, bytes };
     }),
   );
-  const shown = entries.filter(({ index }) => index >= from && index <= to);
-  const contents = shown.map(contentOf);
-  print(
-    "entry",
-    shown.map(({ index, term, kind }, at) => {
-      return { index, term, kind, content: formatContent(contents[at] ?? {}) };
-    }),
-    contents.map((content) => ({ content })),
+  printEntries(
+    entries.filter(({ index }) => index >= from && index <= to),
+    output,
   );
   for (const problem of problems) {
     output.printUnescaped(output.colourize("red", oneLine(problem)), { type: "problem", problem });
   }
-  if (advice) output.print(advice.text, { type: "advice", ...advice });
+  if (advice) output.print(stepsOnLines(advice.text), { type: "advice", ...advice });
+}
+
+/** Decodes a page at a time, because a long log does not fit in memory as text. */
+function printEntries(entries: readonly Entry[], output: Output): void {
+  const pageSize = output.format === "table" ? TABLE_ROWS_MAX : 1;
+  for (let at = 0; at < entries.length; at += pageSize) {
+    const lines = entries.slice(at, at + pageSize).map((entry) => {
+      const { index, term, kind } = entry;
+      const content = contentOf(entry);
+      const row = { index, term, kind, content: formatContent(content) };
+      return { row, data: { type: "entry", ...row, content } };
+    });
+    output.lines(lines);
+  }
 }
 
 /** Formats the content of an entry for a table, such as `put key=a value=1`. */

@@ -13,7 +13,7 @@ import { globalOptions } from "./global-options.ts";
 import { type CredentialFlags, credentialEnvironment, resolveCredentials } from "./credentials.ts";
 import { withLocalTimes } from "./times.ts";
 import { readTlsFiles, type TlsFlags, tlsEnvironment } from "./tls-flags.ts";
-import { oneLine } from "../lib/text.ts";
+import { oneLine, stepsOnLines } from "../lib/text.ts";
 
 /** The options that all client commands have. */
 export interface CommonOptions extends TlsFlags, CredentialFlags, OutputFlags {
@@ -187,7 +187,8 @@ function exitCodeFor({ code }: QuorateError, isUnknown: boolean): number {
 
 /** Prints one line to standard error. */
 export function warn(text: string): void {
-  process.stderr.write(`quorate: ${oneLine(text)}\n`);
+  const line = oneLine(text);
+  process.stderr.write(`quorate: ${process.stderr.isTTY ? stepsOnLines(line) : line}\n`);
 }
 
 /** Explains an empty list at a terminal, where no output at all would look like a fault. */

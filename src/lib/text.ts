@@ -27,3 +27,13 @@ export function quote(word: string): string {
   if (oneLine(word) === word) return `'${word.replaceAll("'", "'\\''")}'`;
   return `$'${oneLine(word.replace(/['\\]/g, "\\$&"))}'`;
 }
+
+/** Numbers the steps of a procedure. They stay in one line, as every message does. */
+export function numberedSteps(steps: readonly string[]): string {
+  return steps.map((step, at) => `(${at + 1}) ${step}`).join(". ");
+}
+
+/** Gives each of the `numberedSteps` in a message its own line, for a terminal. */
+export function stepsOnLines(message: string): string {
+  return message.replaceAll(/\. \((\d)\) /g, "\n  $1. ");
+}

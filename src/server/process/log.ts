@@ -4,6 +4,7 @@ import { dirname, resolve } from "node:path";
 import "./hostname-fallback.ts";
 import { type DestinationStream, type Logger, pino, stdTimeFunctions } from "pino";
 import { InputError } from "../../lib/input-error.ts";
+import { stepsOnLines } from "../../lib/text.ts";
 import { LogSink } from "./log-sink.ts";
 
 export type Log = Logger;
@@ -88,5 +89,8 @@ async function prettyStream(sink: FlushableStream, colorize: boolean): Promise<F
     translateTime: "SYS:HH:MM:ss.l",
     singleLine: true,
   });
-  return { write: (line) => sink.write(format(line)), flushSync: () => sink.flushSync() };
+  return {
+    write: (line) => sink.write(stepsOnLines(format(line))),
+    flushSync: () => sink.flushSync(),
+  };
 }

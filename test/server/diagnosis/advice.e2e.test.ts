@@ -63,6 +63,8 @@ test("rebuild: the start, recover, inspect and etcd-snapshot give the same advic
     const { code, stdout, stderr } = await quorate(command);
     expect([code > 0, stdout + stderr]).toEqual([true, expect.stringContaining(advice)]);
   }
+  const { stdout } = await quorate(["inspect", member.dataDir], { terminal: true });
+  expect(stdout).toMatch(/have the data\n {2}1\. If they have lost .*\n {2}2\. To rebuild/);
   rebuild(member, advice, other);
   await expectKey(cluster);
 });

@@ -41,6 +41,8 @@ function logEndOf(machine) {
 export async function followAdvice(victim) {
   const { site, refusal } = victim;
   const others = site.machines.filter((each) => each !== victim);
+  // The first step never loses data.
+  expect(/ \(1\) .* \(2\) /.exec(refusal)[0]).not.toContain("--i-accept-data-loss");
   const here = /quorate recover --name (\S+) --data-dir \/data\/\S+ --i-accept/.exec(refusal);
   if (here) return recoverAndStart(victim, here[1]);
   expect(refusal).toMatch(/To rebuild this node, .* an empty --data-dir, .* --join/);
@@ -52,7 +54,7 @@ export async function followAdvice(victim) {
   }
   for (const other of others) await other.stop();
   const ends = others.map(logEndOf);
-  const own = /entry (\d+) of term (\d+): if no other .* --before-entry (\d+)/.exec(refusal);
+  const own = /entry (\d+) of term (\d+).* If none is, .* --before-entry (\d+)/.exec(refusal);
   if (own) ends.push({ machine: victim, index: +own[1], term: +own[2], beforeEntry: +own[3] });
   const [{ machine, beforeEntry }] = ends.sort((a, b) => b.term - a.term || b.index - a.index);
   const losses = await recoverAndStart(machine, machine.id, beforeEntry);
