@@ -9,7 +9,7 @@ import type { Disk } from "../core/storage/disk.ts";
 import { DamageError, StorageError } from "../core/storage/storage-error.ts";
 import type { RefusalCode } from "../net/peer/identity.ts";
 import { adviceFor } from "./bootstrap/diagnosis/advice.ts";
-import { decide } from "./bootstrap/diagnosis/decision.ts";
+import { decide, hasStayedLearner } from "./bootstrap/diagnosis/decision.ts";
 import type { NodeComponents } from "./components.ts";
 import type { Config } from "./config/config.ts";
 import { failStop } from "./process/lifetime.ts";
@@ -95,6 +95,12 @@ export function recordMembership(
   // A recovering node may have lost its log, and know only the initial configuration.
   const isCertain = self.joined && !isRecovering(self) && index > 0;
   if (!isCertain || !isCommitted || isJoint(configuration)) return;
+  if (configuration.voters.includes(self.id) && hasStayedLearner(self)) {
+    // Earlier releases refuse a new field, so the node is saved as one that joined to be a voter.
+    const { id, bootstrap } = self;
+    const members = bootstrap.members.map((it) => (it.id === id ? { ...it, isJoining: true } : it));
+    self.change(disk, { bootstrap: { ...bootstrap, members } });
+  }
   const voters = configuration.voters.length;
   if (voters !== self.voters) self.change(disk, { voters });
   peerRegistry.forgetRemoved(configuration, index);

@@ -37,7 +37,7 @@ export function ownPeerUrl(
 }
 
 interface Change {
-  readonly part: Partial<Pick<NodeIdentity, "incarnation" | "since" | "voters">>;
+  readonly part: Partial<Pick<NodeIdentity, "incarnation" | "since" | "voters" | "bootstrap">>;
   readonly done: () => void;
 }
 

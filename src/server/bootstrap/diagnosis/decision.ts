@@ -1,7 +1,7 @@
 /** Decides whether a node may start with its data, and otherwise where that data comes from. */
 import type { KnownPeer, NodeIdentity } from "../../../core/driver/identity.ts";
 import { isRecovering } from "../../../core/raft/recovering.ts";
-import { isJoint } from "../../../core/raft/membership.ts";
+import { isJoint, memberOf } from "../../../core/raft/membership.ts";
 import { isQuorum } from "../../../core/raft/quorum.ts";
 import type { Configuration, NodeId, Position } from "../../../core/raft/types.ts";
 import { isUnstartedMember } from "../../../core/raft/change.ts";
@@ -44,55 +44,124 @@ export interface Decision {
 /** With fewer voters, each of them is needed for a quorum. */
 const REDUNDANT_VOTERS = 3;
 
-/**
- * `founders` are those of `--initial-cluster`, unless the settings say to join. If the facts
- * contradict each other, the result is `recover-elsewhere`, whose advice suits any cluster.
- */
-export function decide(facts: NodeFacts, founders: readonly NodeId[] = []): Decision {
-  const { id, identity, configuration, last, damage, isQuarantined } = facts;
-  const { listed, heard } = otherMembers(facts, founders);
-  // A node forgets a peer when its removal is committed, so the saved peers are the better source.
-  const others = heard.length > 0 || facts.peers?.size === 0 ? heard : listed;
-  const voters = identity?.voters ?? (configuration?.voters ?? founders).length;
-  const isCurrent =
-    configuration?.voters.length === voters &&
-    !isJoint(configuration) &&
-    heard.every((peer) => listed.includes(peer));
-  const decision = (action: Action, isAutomatic = false) => ({ action, others, isAutomatic });
-
-  if (damage === null && !isQuarantined) {
-    // A recovering node may know only an old configuration, so it gives up only if it is certain.
-    const isNeeded = isCurrent && !isQuorum(configuration, (voter) => voter !== id);
-    const isStuck = identity !== null && isRecovering(identity) && isNeeded && listed.length > 0;
-    return isStuck ? decision("recover-elsewhere") : decision("start", true);
-  }
-  const hasQuorum =
-    configuration !== null && (isJoint(configuration) || (isCurrent && heard.length > 0))
-      ? isQuorum(configuration, (voter) => others.includes(voter))
-      : Math.min(voters, others.length + 1) >= REDUNDANT_VOTERS;
-  if (hasQuorum) {
-    // Only a founder can recreate its identity from its settings.
-    const isFounder =
-      founders.length >= REDUNDANT_VOTERS && others.some((each) => founders.includes(each));
-    const isLearner = isCurrent && configuration.learners.some((each) => each === id);
-    return decision(isLearner ? "rejoin-as-learner" : "rebuild", identity !== null || isFounder);
-  }
-  if (identity?.joined === false && last.index === 0) return decision("start-over");
-  // Only another member can cause a quarantine.
-  if (others.length > 0 || voters > 1 || isQuarantined) return decision("recover-elsewhere");
-  return decision(last.index > 0 ? "recover-here" : "restore");
+/** What the node's files say about its cluster. They may be of different ages. */
+interface Cluster {
+  readonly voterCount: number;
+  /** The other members that may have the data. */
+  readonly others: readonly NodeId[];
+  /** The newest readable configuration, or null if it is joint or another file contradicts it. */
+  readonly current: Configuration | null;
+  /** Whether the saved peers show that another member still exists. */
+  readonly hasPeers: boolean;
 }
 
-/** The other members that the configuration lists, and the saved peers that were not removed. */
-function otherMembers(
-  { id, configuration, configuredAt, peers }: NodeFacts,
-  founders: readonly NodeId[],
-): { readonly listed: readonly NodeId[]; readonly heard: readonly NodeId[] } {
-  // A member that was added, but has never started, has no data.
-  const started = configuration?.members.filter((it) => !isUnstartedMember(configuration, it));
-  const listed = (started?.map((member) => member.id) ?? founders).filter((each) => each !== id);
-  const heard = [...(peers ?? [])].flatMap(([peer, { since }]) =>
+/**
+ * Asks the questions of the flowchart. `founders` are those of `--initial-cluster`, unless the
+ * settings say to join. If the facts contradict each other, the result is `recover-elsewhere`,
+ * whose advice suits any cluster.
+ */
+export function decide(facts: NodeFacts, founders: readonly NodeId[] = []): Decision {
+  const cluster = clusterOf(facts, founders);
+  const { others } = cluster;
+  const decision = (action: Action, isAutomatic = false) => ({ action, others, isAutomatic });
+
+  if (areFilesIntact(facts)) {
+    return isRecoveryStuck(facts, cluster)
+      ? decision("recover-elsewhere")
+      : decision("start", true);
+  }
+  if (areOtherVotersMajority(facts, cluster)) {
+    const action = isLearner(facts, cluster) ? "rejoin-as-learner" : "rebuild";
+    return decision(action, facts.identity !== null || canRecreateIdentity(founders, cluster));
+  }
+  if (hasNeverServed(facts)) return decision("start-over");
+  if (hasOtherMember(facts, cluster)) return decision("recover-elsewhere");
+  return decision(hasUsableData(facts) ? "recover-here" : "restore");
+}
+
+function areFilesIntact({ damage, isQuarantined }: NodeFacts): boolean {
+  return damage === null && !isQuarantined;
+}
+
+/** A recovering node may know only an old configuration, so it gives up only if it is certain. */
+function isRecoveryStuck({ id, identity }: NodeFacts, { current }: Cluster): boolean {
+  if (identity === null || !isRecovering(identity) || current === null) return false;
+  const isOther = (member: NodeId): boolean => member !== id;
+  return startedMembers(current).some(isOther) && !isQuorum(current, isOther);
+}
+
+function areOtherVotersMajority({ configuration }: NodeFacts, cluster: Cluster): boolean {
+  const { current, hasPeers, others, voterCount } = cluster;
+  const isOther = (voter: NodeId): boolean => others.includes(voter);
+  if (configuration !== null && isJoint(configuration)) return isQuorum(configuration, isOther);
+  if (current !== null && hasPeers) return isQuorum(current, isOther);
+  // The roles are unknown, so this node counts as a voter.
+  return Math.min(voterCount, others.length + 1) >= REDUNDANT_VOTERS;
+}
+
+function isLearner({ id }: NodeFacts, { current }: Cluster): boolean {
+  return current !== null && current.learners.some((learner) => learner === id);
+}
+
+/** Only a founder's identity follows from its settings. */
+function canRecreateIdentity(founders: readonly NodeId[], { others }: Cluster): boolean {
+  return founders.length >= REDUNDANT_VOTERS && others.some((other) => founders.includes(other));
+}
+
+function hasNeverServed(facts: NodeFacts): boolean {
+  return facts.identity?.joined === false && !hasUsableData(facts);
+}
+
+/** Only another member can cause a quarantine. */
+function hasOtherMember({ isQuarantined }: NodeFacts, { others, voterCount }: Cluster): boolean {
+  return others.length > 0 || voterCount > 1 || isQuarantined;
+}
+
+function hasUsableData({ last }: NodeFacts): boolean {
+  return last.index > 0;
+}
+
+function clusterOf(facts: NodeFacts, founders: readonly NodeId[]): Cluster {
+  const { id, identity, configuration, configuredAt, peers } = facts;
+  const members = configuration === null ? founders : startedMembers(configuration);
+  const listed = members.filter((member) => member !== id);
+  // A peer that the configuration lacks was removed before it, or added after it.
+  const saved = [...(peers ?? [])].flatMap(([peer, { since }]) =>
     listed.includes(peer) || since >= configuredAt ? peer : [],
   );
-  return { listed, heard };
+  const voterCount = identity?.voters ?? (configuration?.voters ?? founders).length;
+  const listsAll = saved.every((peer) => listed.includes(peer));
+  const isCurrent =
+    listsAll && configuration?.voters.length === voterCount && !isJoint(configuration);
+  const known = {
+    voterCount,
+    current: isCurrent ? configuration : null,
+    hasPeers: saved.length > 0,
+  };
+  // A node forgets a peer when its removal is committed, so the saved peers are the better source.
+  if (!known.hasPeers) return { ...known, others: peers?.size === 0 ? [] : listed };
+  const voters = listsAll ? remainingVoters(facts) : [];
+  return { ...known, others: [...new Set([...saved, ...voters])].sort() };
+}
+
+/**
+ * A node that has joined a running cluster may have heard only from the leader. Returns the other
+ * voters of its configuration, if the saved number of voters shows that none has left.
+ */
+function remainingVoters({ identity, configuration }: NodeFacts): readonly NodeId[] {
+  if (identity === null || identity.since === 0 || configuration === null) return [];
+  const others = configuration.voters.filter((voter) => voter !== identity.id);
+  const ownVotes = hasStayedLearner(identity) ? 0 : 1;
+  return others.length + ownVotes === identity.voters ? others : [];
+}
+
+/** Whether the node joined as a learner, and `recordMembership` has saved no promotion since. */
+export function hasStayedLearner({ id, bootstrap }: NodeIdentity): boolean {
+  return bootstrap.learners.includes(id) && memberOf(bootstrap, id)?.isJoining === false;
+}
+
+/** A member that was added, but has never started, has no data. */
+function startedMembers(configuration: Configuration): readonly NodeId[] {
+  const started = configuration.members.filter((it) => !isUnstartedMember(configuration, it));
+  return started.map(({ id }) => id);
 }

@@ -315,8 +315,8 @@ export const recoveringNodes: readonly Mutation[] = [
     edits: [
       {
         file: "src/server/bootstrap/diagnosis/decision.ts",
-        from: "others.length > 0 || voters > 1",
-        to: "voters > 1",
+        from: "others.length > 0 || voterCount > 1",
+        to: "voterCount > 1",
       },
     ],
     tests: ["test/server/diagnosis/table.e2e.test.ts"],
