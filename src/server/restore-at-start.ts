@@ -210,5 +210,5 @@ function removeAllButIdentity({ disk, path }: Options): void {
 }
 
 function isData(name: string): boolean {
-  return isNodeFile(name) && name !== IDENTITY_FILE && !name.endsWith(".damaged");
+  return isNodeFile(name) && name !== IDENTITY_FILE && !name.includes(".damaged");
 }

@@ -84,7 +84,10 @@ function lossMessage({ damage, lastKept, reached, entries }: Loss): string {
   const kept = lastKept === 0 ? "NOTHING, so the store is empty" : `entries 1 to ${lastKept}`;
   const dropped =
     reached > lastKept
-      ? `entries ${lastKept + 1} to ${reached} and any later ones (${entries.length} readable)`
-      : "any later entries (none readable)";
-  return `${damage}. Keeping ${kept}. Dropping ${dropped}. The original files stay as *.damaged`;
+      ? `entries ${lastKept + 1} to ${reached} and any later ones`
+      : "any later entries";
+  return (
+    `${damage}. Keeping ${kept}. Dropping ${dropped} (${entries.length || "none"} readable). ` +
+    "The original files stay as *.damaged"
+  );
 }

@@ -60,7 +60,7 @@ interface ReadOptions {
   readonly readSegments?: ReadSegments;
 }
 
-interface ReadStorage extends Pick<OpenStorage, "saved" | "snapshotName"> {
+export interface ReadStorage extends Pick<OpenStorage, "saved" | "snapshotName"> {
   readonly log: RecoveredLog;
   readonly found: FoundSnapshots;
   /** Whether the snapshot replaces the log. */
@@ -93,9 +93,13 @@ export function readStorage(disk: ReadableDisk, options: ReadOptions): ReadStora
 }
 
 /** Throws as `readStorage` does. If a crash interrupts it, it can run again. */
-export function openStorage(disk: Disk, options: ReadOptions & WalOptions): OpenStorage {
+export function openStorage(
+  disk: Disk,
+  options: ReadOptions & WalOptions,
+  read: ReadStorage = readStorage(disk, options),
+): OpenStorage {
   const names = disk.list();
-  const { saved, snapshotName, log, found, isReplaced } = readStorage(disk, options);
+  const { saved, snapshotName, log, found, isReplaced } = read;
   const { hardState, base, recoveringAs } = saved;
   const snapshots = new SnapshotStore(disk, found.newest, found.older);
   const wal = new Wal(disk, options, {

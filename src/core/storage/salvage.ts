@@ -59,6 +59,8 @@ export function salvage(disk: ReadableDisk, { suffix, isFinal }: SalvageOptions)
     if (batch.position) isJoined = termAt(batch.position.index) === batch.position.term;
     if (batch.reset) restartAt(batch.reset);
     for (const entry of batch.entries) {
+      // An entry replaces those from its index on, so they are no loss.
+      stranded.length = stranded.findLastIndex(({ index }) => index < entry.index) + 1;
       isJoined = continues(entry);
       if (entry.index <= base.index) restartAt(entry);
       else if (isJoined) entries.splice(entry.index - base.index - 1, Infinity, entry);

@@ -5,6 +5,7 @@ import { SnapshotReader } from "../../core/kv/snapshot/reader.ts";
 import { must } from "../../lib/assert.ts";
 import { catchMalformed, NewerFormatError } from "../../lib/bytes.ts";
 import type { Entry } from "../../core/raft/entry.ts";
+import { isRecovering } from "../../core/raft/recovering.ts";
 import type { ReadableDisk } from "../../core/storage/disk.ts";
 import { ReadOnlyNodeDisk } from "../../core/storage/disk.nodejs.ts";
 import { recoverLog } from "../../core/storage/recovery.ts";
@@ -67,24 +68,58 @@ export function checkIsDirectory(path: string): void {
  * one place, so the directory is read until the same problems appear twice.
  */
 export function inspectDisk(disk: ReadableDisk, path: string): Inspection {
-  let found = inspectOnce(disk, path);
-  for (let read = 1; found.problems.length > 0 && read < READS_MAX; read++) {
-    const { problems } = found;
-    found = inspectOnce(disk, path);
-    if (found.problems.join() === problems.join()) break;
+  let previous = "";
+  // A variable of the loop would keep one copy of the log in memory while the next is read.
+  const attempt = (): Inspection | null => {
+    const found = inspectOnce(disk, path);
+    const problems = found.problems.join();
+    if (problems === "" || problems === previous) return found;
+    previous = problems;
+    return null;
+  };
+  for (let read = 1; read < READS_MAX; read++) {
+    const found = attempt();
+    if (found !== null) return found;
   }
-  return found;
+  return inspectOnce(disk, path);
 }
 
 /** Adds what a start does not need to the report: older snapshots, and the log that they cover. */
 function inspectOnce(disk: ReadableDisk, path: string): Inspection {
   const names = disk.list();
+  const { snapshots, covered, problems } = checkFiles(disk);
   const report = readDirectory(disk);
   // A damaged identity, or a log that was set aside, is reported even without other files.
   if (!report.isDataDirectory && ["none", "joining"].includes(classifyNodeFiles(names))) {
     throw new StorageError(`${path} is not a node's data directory${etcdHintFor(path)}`);
   }
   const { identity, configuration, damage, saved, stranded, last } = report;
+  if (damage !== null && !problems.some((line) => damage.endsWith(line))) problems.unshift(damage);
+  const isNeeded = identity !== null && isRecovering(identity);
+  for (const name of names.filter((each) => each.endsWith(".damaged"))) {
+    problems.push(
+      `${name} is damaged and ${isNeeded ? "needed until the node has recovered" : "no longer used"}`,
+    );
+  }
+  if (report.isQuarantined) problems.push("the node is quarantined: its state diverged");
+  const entries = [
+    ...covered.filter(({ index }) => index <= saved.base.index),
+    ...saved.entries,
+    ...stranded.filter(({ index }) => index > last.index),
+  ];
+  const decision = decide(report);
+  const { action } = decision;
+  const advice = action === "start" ? null : { action, text: adviceFor(report, decision, path) };
+  return { identity, configuration, snapshots, entries, lastIndex: last.index, problems, advice };
+}
+
+interface CheckedFiles extends Pick<Inspection, "snapshots"> {
+  /** The entries up to the newest snapshot. The report has the rest, so they are not kept twice. */
+  readonly covered: readonly Entry[];
+  readonly problems: string[];
+}
+
+function checkFiles(disk: ReadableDisk): CheckedFiles {
   const problems: string[] = [];
   const snapshots: InspectedSnapshot[] = [];
   for (const name of snapshotNames(disk).toReversed()) {
@@ -92,23 +127,14 @@ function inspectOnce(disk: ReadableDisk, path: string): Inspection {
     if (error instanceof NewerFormatError) throw new StorageError(`${name}: ${error.message}`);
     if (error !== null) problems.push(`${name}: ${error.message}`);
   }
-  const files = names.flatMap((name) => {
+  const files = disk.list().flatMap((name) => {
     const sequence = segmentSequence(name);
     return sequence === null ? [] : [{ sequence, read: () => disk.read(name) }];
   });
   const log = recoverLog(files);
   if (log.kind === "problem") problems.push(log.line);
-  if (damage !== null && !problems.some((line) => damage.endsWith(line))) problems.unshift(damage);
-  for (const name of names.filter((each) => each.endsWith(".damaged"))) {
-    problems.push(`${name} is damaged and no longer used`);
-  }
-  if (report.isQuarantined) problems.push("the node is quarantined: its state diverged");
-  const covered = [...log.entries].filter(({ index }) => index <= saved.base.index);
-  const entries = [...covered, ...saved.entries, ...stranded.filter((it) => it.index > last.index)];
-  const decision = decide(report);
-  const { action } = decision;
-  const advice = action === "start" ? null : { action, text: adviceFor(report, decision, path) };
-  return { identity, configuration, snapshots, entries, lastIndex: last.index, problems, advice };
+  const end = snapshots.at(-1)?.meta.index ?? 0;
+  return { snapshots, covered: [...log.entries].filter(({ index }) => index <= end), problems };
 }
 
 /** Recognizes etcd's data directory, and its `member` directory. */

@@ -83,10 +83,11 @@ export async function recover(
   return withLockedDisk(path, async (disk) => {
     const report = readDirectory(disk, config.name);
     const id = checkSurvivor(report, config);
-    const old = report.identity;
-    const kept = report.isSalvaged
-      ? acceptDamage(report, dataDir, options)
-      : truncateFrom(report.saved, beforeEntry);
+    const { identity: old, intact } = report;
+    const kept =
+      intact === null
+        ? acceptDamage(report, dataDir, options)
+        : truncateFrom(report.saved, beforeEntry);
     const saved = clampForgedValues(kept, dataDir);
     const revision = revisionReached(disk, report);
     const { index: lastIndex, term: lastTerm } = lastOf(saved);
@@ -106,10 +107,9 @@ export async function recover(
     const added = [first, revisionBumpEntry({ ...first, index: asIndex(at + 1) }, revision)];
     const hardState = { term: first.term, vote: null };
     const log = { hardState, base: saved.base, entries: [...saved.entries, ...added] };
-    if (report.isSalvaged) await replaceLog(disk, { ...report, path, files, log, prepare });
+    if (intact === null) await replaceLog(disk, { ...report, path, files, log, prepare });
     else {
-      const { recoveringAs } = saved;
-      const { wal } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX, recoveringAs });
+      const { wal } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX }, intact);
       await prepare();
       const [reset, entries] = saved === kept ? [null, added] : [log.base, log.entries];
       await waitUntilDurable((done) => wal.write({ number: 0, hardState, reset, entries }, done));
@@ -138,7 +138,8 @@ function acceptDamage(
   }
   const kept = beforeEntry === firstLost ? saved : truncateFrom(saved, beforeEntry);
   const entries = [...saved.entries, ...stranded].slice(kept.entries.length);
-  const cause = damage ?? "the rebuild of this node is unfinished, so its earlier log is used";
+  const cause =
+    damage ?? "the rebuild of this node is unfinished, and its earlier log has more entries";
   onLoss?.({ damage: cause, lastKept: lastOf(kept).index, reached, entries });
   return kept;
 }

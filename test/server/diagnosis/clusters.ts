@@ -1,11 +1,13 @@
-/** The clusters of the decision table. Each has three log segments and two snapshots. */
+/** The clusters of the decision table. Most have three log segments and two snapshots. */
+import { PeerRegistry } from "../../../src/core/driver/identity.ts";
+import { configurationOf } from "../../../src/core/raft/membership.ts";
 import { KvStore } from "../../../src/core/kv/store.ts";
 import { writeInitialState } from "../../../src/server/bootstrap/initial-state.ts";
 import { convertedMemberIdentity } from "../../../src/server/bootstrap/swap/converted-membership.ts";
 import { restore } from "../../../src/server/offline/restore.ts";
 import { backupIn, temporaryFolder } from "../bootstrap/data-dirs.ts";
 import { Site, urlOf } from "./machines.ts";
-import { onRealFiles } from "./operator.ts";
+import { onRealFiles, recoverAndStart } from "./operator.ts";
 
 const names = (count) => Array.from({ length: count }, (_, at) => `n${at + 1}`);
 const converged = (site) => site.waitFor("the cluster converges", () => site.isConverged);
@@ -47,6 +49,47 @@ const remove = (ids) => async (site) => {
   }
 };
 
+const promote = (id) => async (site) => {
+  site.leaders[0].node.change([{ type: "promote", id }], () => {});
+  await site.runUntil(() => false, 500);
+};
+
+/** Flips a bit of `key` in the log. */
+export function damageKey({ disk }, key) {
+  for (const name of disk.list().filter((each) => each.endsWith(".log"))) {
+    const bytes = disk.read(name);
+    const at = Buffer.from(bytes).indexOf(key);
+    if (at >= 0) disk.corrupt(name, bytes.with(at, bytes[at] ^ 4));
+  }
+}
+
+/** The first incident costs the keys `gone-*`, unless other members have them. */
+const repaired = (how) => async (site) => {
+  const machine = site.machine("n1");
+  const firstGone = machine.core.log.lastIndex + 1;
+  for (const key of ["gone-1", "gone-2", "gone-3"]) await site.write(key);
+  await converged(site);
+  await machine.stop();
+  if (how !== "cut") damageKey(machine, "gone-1");
+  if (how === "rebuilt") machine.start();
+  else await recoverAndStart(machine, "n1", how === "cut" ? firstGone : undefined);
+  await converged(site);
+};
+
+const repairedBefore = (founders, ...incidents) => {
+  return { founders, changes: incidents.map(repaired), victims: ["n1"], hasSnapshots: false };
+};
+
+/** A node that has just joined two voters has heard from only one of them. */
+const justJoined = (id, isLearner) => {
+  const finish = (site) => {
+    const heard = configurationOf({ voters: ["n1"] });
+    new PeerRegistry(site.machine(id).disk).forgetRemoved(heard, Infinity);
+    return site.runUntil(() => false, 100);
+  };
+  return { founders: 2, changes: [join([id], isLearner)], victims: [id], finish };
+};
+
 /** `victims` has one node of each role. */
 export const CLUSTERS = {
   "one voter": { founders: 1, victims: ["n1"] },
@@ -66,13 +109,25 @@ export const CLUSTERS = {
   "three restored voters": { founders: 3, prepare: restored, victims: ["n1"] },
   "one converted voter": { founders: 1, prepare: converted, victims: ["n1"] },
   "three converted voters": { founders: 3, prepare: converted, victims: ["n1"] },
+  "one voter recovered before": repairedBefore(1, "recovered"),
+  "one voter recovered twice before": repairedBefore(1, "recovered", "recovered"),
+  "one voter whose log was cut before": repairedBefore(1, "cut"),
+  "three voters, one rebuilt before": repairedBefore(3, "rebuilt"),
+  "two voters and a learner that has just joined": justJoined("s", true),
+  "two voters and a third that has just joined": justJoined("n3", false),
+  "two voters, one replaced by a learner": {
+    founders: 2,
+    changes: [join(["s"], true), promote("s"), remove(["n2"])],
+    victims: ["s"],
+  },
 };
 
 /**
  * Runs the cluster three times. The membership changes in the last run if `isLate`, so that only
  * the newest segment records it. Returns the machines, the keys, and earlier copies of each disk.
  */
-export async function history({ founders, prepare, changes = [] }, isLate) {
+export async function history(cluster, isLate) {
+  const { founders, prepare, changes = [], finish, hasSnapshots = true } = cluster;
   const site = new Site("history");
   const [keys, copies, shared] = [[], [], {}];
   for (const id of names(founders)) {
@@ -93,9 +148,10 @@ export async function history({ founders, prepare, changes = [] }, isLate) {
     await write();
     if (run === (isLate ? 2 : 0)) for (const change of changes) await change(site);
     await write();
-    if (run < 2) for (const { node } of site.machines) node.saveSnapshot(() => {});
+    if (run < 2 && hasSnapshots) for (const { node } of site.machines) node.saveSnapshot(() => {});
     await write();
     for (const machine of site.machines) await machine.stop();
   }
+  await finish?.(site);
   return { machines: site.machines, keys, copies };
 }

@@ -1,10 +1,11 @@
 /**
  * Every cluster, role and file, with the file missing, empty, damaged or older. After the advice is
- * followed, the cluster serves, it was never split, and no write was dropped in silence.
+ * followed, the cluster serves, it was never split, and the reports name the dropped writes.
  */
 import { describe, expect, test } from "vitest";
+import { readIdentity, writeIdentity } from "../../../src/core/driver/identity.ts";
 import { inspectDisk } from "../../../src/server/bootstrap/inspect.ts";
-import { CLUSTERS, history } from "./clusters.ts";
+import { CLUSTERS, damageKey, history } from "./clusters.ts";
 import { Site } from "./machines.ts";
 import { followAdvice, rebuild, recoverAndStart } from "./operator.ts";
 
@@ -75,6 +76,15 @@ async function lostKeys(site, keys) {
   return keys.filter((key) => site.machines.some(({ store }) => store.get(key) === null));
 }
 
+const keysIn = (entries) =>
+  entries.flatMap(({ data }) => /(key|gone)-\d+/.exec(Buffer.from(data).toString())?.[0] ?? []);
+
+/** The keys whose entries are unharmed in the current log. An entry has its key as its value. */
+function readableKeys({ disk }, keys) {
+  const log = Buffer.concat(matching(/\.log$/)(disk.list()).map((name) => disk.read(name)));
+  return keys.filter((key) => log.indexOf(key) < log.lastIndexOf(key));
+}
+
 const rows = Object.entries(CLUSTERS).flatMap(([name, { victims, changes }]) => {
   const times = changes ? ["in the last run", "in the first run"] : ["never"];
   return victims.flatMap((id) => times.map((when) => [id, name, when]));
@@ -87,18 +97,35 @@ describe.each(rows)("%s of %s, changed %s", (id, name, when) => {
   // Only these files name a learner that joined after the last snapshot.
   const isTraceless = ([files]) =>
     isLate && `${id} of ${name}` === "n1 of one voter and a learner" && /^peers.* and/.test(files);
+  // An identity from before a `recover` disowns the end marker. The manual states this limit.
+  const isRollback = (cell) =>
+    isLate && name.includes("recovered") && cell.join() === "identity.json and all segments,older";
 
-  test.each(cells.filter((cell) => !isTraceless(cell)))(
+  test.each(cells.filter((cell) => !isTraceless(cell) && !isRollback(cell)))(
     "with %s %s, the advice works",
     async (files, how) => {
       const { site, keys, harm } = await stopped(name, isLate);
       const victim = site.machine(id);
       harm(victim, files, how);
+      const readable = readableKeys(victim, keys);
+      const { entries, lastIndex } = inspectDisk(victim.disk, id);
       const losses = await repair(victim);
       const lost = await lostKeys(site, keys);
       const holdsOnlyCopy = site.machines.length === 1 && /segment|all snap/.test(files);
       if (!holdsOnlyCopy) expect(lost).toEqual([]);
       if (lost.length > 0) expect(losses).toHaveLength(1);
+      if (name.includes("just joined") && !/json/.test(files))
+        expect(victim.said.join()).not.toContain("quorate recover");
+      const newest = keys.at(-1);
+      if (readable.includes(newest)) expect(keysIn(entries)).toContain(newest);
+      for (const loss of losses) {
+        const listed = keysIn(loss.entries);
+        expect(lost).toEqual(expect.arrayContaining(listed));
+        expect(readable.filter((key) => lost.includes(key) && !listed.includes(key))).toEqual([]);
+        expect(lastIndex).toBe(loss.lastKept);
+        expect(keysIn(entries.filter(({ index }) => index > lastIndex))).toEqual(listed);
+        expect(victim.store.get("gone-1")).toBeNull();
+      }
     },
   );
 });
@@ -135,6 +162,27 @@ test("if all members have set their logs aside, recover keeps the intact writes"
   expect(await recoverAndStart(site.machine("n1"), "n1")).toHaveLength(1);
   for (const machine of site.machines.slice(1)) rebuild(machine);
   expect(await lostKeys(site, keys)).toEqual(keys.slice(-1));
+});
+
+test("recover lists the entries of a log that was set aside, even if it can keep none", async () => {
+  const { site, keys } = await stopped("three voters");
+  const victim = site.machine("n1");
+  damageKey(victim, "key-10");
+  victim.start();
+  await site.runUntil(() => false, 200);
+  await victim.stop();
+  const losses = await recoverAndStart(victim, "n1");
+  expect(losses.map(({ entries }) => keysIn(entries))).toEqual([keys.slice(11)]);
+});
+
+test("during a rebuild, the log that was set aside does not hide a damaged newer one", async () => {
+  const { site, keys } = await stopped("three voters, one rebuilt before");
+  const victim = site.machine("n1");
+  writeIdentity(victim.disk, { ...readIdentity(victim.disk), since: null }, () => {});
+  await site.runUntil(() => false, 100);
+  damageKey(victim, keys[0]);
+  const [loss] = await recoverAndStart(victim, "n1", inspectDisk(victim.disk, "n1").lastIndex + 1);
+  expect(keysIn(loss.entries)).toEqual(["gone-2", "gone-3", ...keys.slice(2)]);
 });
 
 test.each([

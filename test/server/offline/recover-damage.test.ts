@@ -2,11 +2,13 @@
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import { readIdentity, writeIdentity } from "../../../src/core/driver/identity.ts";
 import { decodeCommand } from "../../../src/core/kv/commands/command.ts";
 import { type Entry, makeEntry } from "../../../src/core/raft/entry.ts";
 import { asIndex, asTerm, type NodeId } from "../../../src/core/raft/types.ts";
+import { ReadOnlyNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
 import { openStorage } from "../../../src/core/storage/open.ts";
-import { segmentName } from "../../../src/core/storage/segment.ts";
+import { segmentName, setAsideDamagedFiles } from "../../../src/core/storage/segment.ts";
 import { DamageError } from "../../../src/core/storage/storage-error.ts";
 import { EMPTY_WRITE } from "../../../src/core/storage/wal.ts";
 import { durableFiles } from "../../../src/server/bootstrap/directory/durable-files.ts";
@@ -15,6 +17,7 @@ import { type Loss, recover, type RecoverOptions } from "../../../src/server/off
 import { restore } from "../../../src/server/offline/restore.ts";
 import { canMount, SmallDisk } from "../../support/small-disk.ts";
 import { backupIn, contentsOf, filesIn, temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { prepare } from "../bootstrap/member-dirs.ts";
 
 const name = "n1" as NodeId;
 let dataDir: string;
@@ -92,6 +95,16 @@ test("--before-entry drops more, and the report includes that", async () => {
   expect(loss).toEqual({ kept: 1, reached: 5, readable: [2, 4, 5] });
 });
 
+test("recover reads an intact log into memory only once", async () => {
+  await fiveEntries();
+  const read = vi.spyOn(ReadOnlyNodeDisk.prototype, "read");
+  onTestFinished(() => read.mockRestore());
+  await lossOf();
+  expect(read.mock.calls.filter(([file, range]) => file === segmentName(2) && !range)).toHaveLength(
+    1,
+  );
+});
+
 test("--force-new-cluster, which reports no loss, refuses damage", async () => {
   await fiveEntries();
   edit(segmentName(2), eraseThirdBatch);
@@ -127,31 +140,55 @@ test.each(["the dropped entries", "the origin"])(
   },
 );
 
-test("an interrupted recover can run again, and keeps the same entries", async () => {
-  await fiveEntries();
-  const kept = (await contentsOf(dataDir)).saved.entries.slice(0, 3);
-  const original = edit(segmentName(2), eraseThirdBatch);
-  const damaged = dataDir;
-  let steps = 0;
-  for (let isDone = false; !isDone; steps++) {
-    dataDir = join(temporaryFolder(), name);
-    cpSync(damaged, dataDir, { recursive: true });
-    let left = steps;
-    const mortal = (step: "rename" | "remove") => {
-      return (path: string, to = ""): void => {
-        if (left-- <= 0) throw new Error("killed");
-        durableFiles[step](path, to);
-      };
-    };
-    const files = { ...durableFiles, rename: mortal("rename"), remove: mortal("remove") };
-    isDone = await lossOf({ files }).then(Boolean, () => false);
+/** Leaves the directory as a rebuild does before the first entry arrives. */
+function beginRebuild(): Promise<void> {
+  return withLockedDisk(dataDir, async (disk) => {
+    const identity = { ...readIdentity(disk), since: null };
+    await waitUntilDurable((done) => writeIdentity(disk, identity, done));
+    await waitUntilDurable((done) => setAsideDamagedFiles(disk, "log", done));
+    const { wal } = openStorage(disk, { segmentBytesMax: 1e6, recoveringAs: identity.incarnation });
+    await waitUntilDurable((done) => wal.write(EMPTY_WRITE, done));
+  });
+}
+
+test("the files that two recoveries set aside are not taken for another program's", async () => {
+  for (let incident = 0; incident < 2; incident++) {
+    edit("identity.json", (bytes) => bytes.fill(7));
     await lossOf();
-    const { entries } = (await contentsOf(dataDir)).saved;
-    expect(entries.slice(0, 4)).toMatchObject([...kept, { kind: "config" }]);
-    expect(readFileSync(join(dataDir, `${segmentName(2)}.damaged`))).toEqual(original);
   }
-  expect(steps).toBeGreaterThan(4);
+  rmSync(join(dataDir, "identity.json"));
+  await expect(prepare(dataDir, { command: "serve" })).rejects.toThrow("but no identity.json");
 });
+
+test.each(["damaged", "set aside"])(
+  "an interrupted recover of a %s log can run again",
+  async (how) => {
+    await fiveEntries();
+    const kept = (await contentsOf(dataDir)).saved.entries.slice(0, 3);
+    const original = edit(segmentName(2), eraseThirdBatch);
+    if (how === "set aside") await beginRebuild();
+    const damaged = dataDir;
+    let steps = 0;
+    for (let isDone = false; !isDone; steps++) {
+      dataDir = join(temporaryFolder(), name);
+      cpSync(damaged, dataDir, { recursive: true });
+      let left = steps;
+      const mortal = (step: "rename" | "remove") => {
+        return (path: string, to = ""): void => {
+          if (left-- <= 0) throw new Error("killed");
+          durableFiles[step](path, to);
+        };
+      };
+      const files = { ...durableFiles, rename: mortal("rename"), remove: mortal("remove") };
+      isDone = await lossOf({ files }).then(Boolean, () => false);
+      await lossOf();
+      const { entries } = (await contentsOf(dataDir)).saved;
+      expect(entries.slice(0, 4)).toMatchObject([...kept, { kind: "config" }]);
+      expect(readFileSync(join(dataDir, `${segmentName(2)}.damaged`))).toEqual(original);
+    }
+    expect(steps).toBeGreaterThan(4);
+  },
+);
 
 test.skipIf(!canMount())("on a full disk, recover changes nothing (needs root)", async () => {
   await fiveEntries();

@@ -10,10 +10,11 @@ import {
 } from "../../../core/driver/identity.ts";
 import { decodeConfiguration, memberOf } from "../../../core/raft/membership.ts";
 import type { SavedState } from "../../../core/raft/options.ts";
+import { isRecovering } from "../../../core/raft/recovering.ts";
 import type { Configuration, NodeId, Position } from "../../../core/raft/types.ts";
 import type { ReadableDisk } from "../../../core/storage/disk.ts";
-import { requireLog } from "../../../core/storage/end-marker.ts";
-import { isOnlyVoter, readStorage } from "../../../core/storage/open.ts";
+import { isMarkedBy, requireLog } from "../../../core/storage/end-marker.ts";
+import { isOnlyVoter, type ReadStorage, readStorage } from "../../../core/storage/open.ts";
 import { salvage, type Salvaged } from "../../../core/storage/salvage.ts";
 import { DamageError } from "../../../core/storage/storage-error.ts";
 import { LAYOUT_FILE } from "../directory/member-directory.ts";
@@ -21,8 +22,8 @@ import type { NodeFacts } from "./decision.ts";
 import { hasRunIn } from "../directory/file-names.ts";
 
 export interface DirectoryReport extends NodeFacts, Salvaged {
-  /** Whether the log differs from the one that a start would load. */
-  readonly isSalvaged: boolean;
+  /** What a start would load. Null if that is not the whole log. */
+  readonly intact: ReadStorage | null;
   /** Whether it has a readable identity, or files that only a running node writes. */
   readonly isDataDirectory: boolean;
 }
@@ -58,7 +59,7 @@ export function readDirectory(disk: ReadableDisk, name: NodeId | null = null): D
     damage,
     isQuarantined: names.includes(QUARANTINE_FILE),
     isEtcd: names.includes(LAYOUT_FILE),
-    isSalvaged: log !== intact,
+    intact: log === intact ? intact : null,
     isDataDirectory: identity !== null || hasRunIn(names),
   };
 }
@@ -73,11 +74,11 @@ function orDamage<Value>(read: () => Value): [Value, null] | [null, damage: stri
 }
 
 /** Makes the same checks as a start. */
-function readIntactLog(disk: ReadableDisk, identity: NodeIdentity): Salvaged {
+function readIntactLog(disk: ReadableDisk, identity: NodeIdentity): ReadStorage & Salvaged {
   const { id, joined, incarnation } = identity;
   if (joined) requireLog(disk, incarnation);
-  const { saved, snapshotName } = readStorage(disk, { id, recoveringAs: recoveringAs(identity) });
-  return { saved, snapshotName, damagedSnapshots: [], stranded: [], reached: 0 };
+  const read = readStorage(disk, { id, recoveringAs: recoveringAs(identity) });
+  return { ...read, damagedSnapshots: [], stranded: [], reached: 0 };
 }
 
 function newestLog(
@@ -85,19 +86,50 @@ function newestLog(
   identity: NodeIdentity | null,
   intact: Salvaged | null,
 ): Salvaged {
-  const epoch = identity && memberOf(identity.bootstrap, identity.id)?.epoch;
+  const epoch = epochOf(identity);
   const isFinal = (saved: SavedState, committed: number): boolean => {
-    // `quorate recover` replaces even committed entries, by a configuration at the node's epoch.
-    if ([...saved.entries].some((it) => it.index === epoch && it.kind !== "config")) return false;
+    if (predatesRecover(saved, epoch)) return false;
     const { configuration } = newestConfiguration({ saved, stranded: [] }, identity);
     const isAlone = configuration !== null && isOnlyVoter(configuration, identity?.id);
     return lastOf(saved).index <= committed || isAlone;
   };
   const log = intact ?? salvage(disk, { isFinal, suffix: "" });
-  if (identity === null || (identity.since ?? Infinity) <= lastOf(log.saved).index) return log;
-  // Until a rebuild is complete, the log that it has set aside may be the only copy of some writes.
-  const setAside = salvage(disk, { isFinal, suffix: ".damaged" });
-  return isLater(lastOf(setAside.saved), lastOf(log.saved)) ? setAside : log;
+  if (identity === null) return log;
+  const isNewDamage = intact === null && isMarkedBy(disk, identity.incarnation);
+  if (isRecovering(identity) || (!isNewDamage && isRecoverUnfinished(log, epoch))) {
+    // Until a repair is complete, the log that was set aside may be the only copy of some writes.
+    const setAside = salvage(disk, { isFinal, suffix: ".damaged" });
+    const isNewer = isLater(lastOf(setAside.saved), lastOf(log.saved));
+    return isNewer ? withLossOf(setAside, log) : withLossOf(log, setAside);
+  }
+  if (!isNewDamage || !predatesRecover(log.saved, epoch)) return log;
+  // The damage has uncovered entries that an earlier `recover` dropped.
+  const entries = [...log.saved.entries].filter(({ index }) => index < epoch);
+  return { ...log, saved: { ...log.saved, entries } };
+}
+
+function epochOf(identity: NodeIdentity | null): number {
+  return (identity && memberOf(identity.bootstrap, identity.id)?.epoch) ?? 0;
+}
+
+/** `quorate recover` replaces even committed entries, by a configuration at the node's epoch. */
+function predatesRecover({ entries }: SavedState, epoch: number): boolean {
+  return [...entries].some(({ index, kind }) => index === epoch && kind !== "config");
+}
+
+/** `quorate recover` writes the identity, and then a log that ends one entry after the epoch. */
+function isRecoverUnfinished({ saved, reached }: Salvaged, epoch: number): boolean {
+  return lastOf(saved).index < epoch && reached <= epoch + 1;
+}
+
+/** Adds the unusable entries that only `other` has. */
+function withLossOf(log: Salvaged, other: Salvaged): Salvaged {
+  const last = lastOf(log.saved);
+  const lost = other.stranded.filter((entry) => isLater(entry, last));
+  if (lost.length === 0) return log;
+  const unique = new Map([...log.stranded, ...lost].map((it) => [`${it.term} ${it.index}`, it]));
+  const stranded = [...unique.values()].sort((a, b) => (isLater(a, b) ? 1 : -1));
+  return { ...log, stranded, reached: Math.max(log.reached, other.reached) };
 }
 
 export function lastOf({ base, entries }: SavedState): Position {
@@ -118,7 +150,7 @@ function newestConfiguration(
   const entry = [...entries, ...stranded].findLast(({ kind }) => kind === "config");
   const logged = entry ? decodeConfiguration(entry.data) : snapshot?.configuration;
   const loggedAt = Math.max(entry?.index ?? 0, snapshot?.index ?? 0);
-  const epoch = (identity && memberOf(identity.bootstrap, identity.id)?.epoch) ?? 0;
+  const epoch = epochOf(identity);
   return logged !== undefined && loggedAt >= epoch
     ? { configuration: logged, configuredAt: loggedAt }
     : { configuration: identity?.bootstrap ?? null, configuredAt: epoch };

@@ -25,7 +25,7 @@ const FIXED_NAMES: ReadonlySet<string> = new Set([
 
 /** Whether a node creates files with this name, including temporary and damaged ones. */
 export function isNodeFile(name: string): boolean {
-  const base = name.replace(/(\.\d+)?\.tmp$|\.damaged$/, "");
+  const base = name.replace(/(\.\d+)?\.tmp$|\.damaged(\.\d+)?$/, "");
   return (
     FIXED_NAMES.has(base) ||
     isLogOrSnapshot(base) ||
