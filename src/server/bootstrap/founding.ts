@@ -7,11 +7,15 @@ import type { NodeIdentity } from "../../core/driver/identity.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import type { Disk } from "../../core/storage/disk.ts";
 import { snapshotPosition } from "../../core/storage/snapshot-files.ts";
+import { StorageError } from "../../core/storage/storage-error.ts";
 import { timeoutsFor } from "../../lib/timeouts.ts";
 import type { OriginReply } from "../../net/peer/call-schemas.ts";
 import type { HttpTransport } from "../../net/peer/http-transport.ts";
 import { PeerCallError } from "../../net/peer/peer-link.ts";
 import { asCallError } from "../../service/cluster/leader-calls.ts";
+import { wasConverted } from "./directory/contents.ts";
+import { memberPathsOf } from "./directory/member-directory.ts";
+import { refusalMessage } from "./directory/refusals.ts";
 import { RETRY_INTERVAL_MS, waitingMessage } from "./first-start.ts";
 import { decideFounding } from "./founding-decision.ts";
 import { shouldJoin } from "./join.ts";
@@ -47,7 +51,10 @@ export async function settleFounding(
   const hasData = disk.list().some((name) => snapshotPosition(name) !== null);
   if (identity.joined || hasData || shouldJoin(config)) return { identity };
   const others = identity.bootstrap.members.filter(({ id }) => id !== identity.id);
-  if (others.length === 0) return { identity: await options.startFromBackups() };
+  if (others.length === 0) {
+    checkMayStartEmpty(options);
+    return { identity: await options.startFromBackups() };
+  }
   const handlers = {
     origin: () => ({ type: "empty", usesBackups }) as const,
     swap: finalStatusHandler(disk, identity.cluster),
@@ -78,6 +85,8 @@ async function askUntilSettled(
   for (;;) {
     const replies = await askForOrigins(asked, transport, timeoutsFor(config.electionMs).peerMs);
     const decision = decideFounding({ ...own, replies });
+    const hasMember = [...replies.values()].some(({ type }) => type === "member");
+    if (decision.action !== "wait" && !hasMember) checkMayStartEmpty(options);
     if (decision.action === "found") return { identity };
     if (decision.action === "use-backups") {
       return { identity: await options.startFromBackups() };
@@ -101,6 +110,13 @@ async function askUntilSettled(
     }
     await sleep(RETRY_INTERVAL_MS, undefined, { signal });
   }
+}
+
+/** A member that was converted from etcd has had data, so it must not found an empty cluster. */
+function checkMayStartEmpty({ config }: FoundingOptions): void {
+  const paths = memberPathsOf(config.dataDir, config.walDir);
+  if (config.restoreFrom === null && wasConverted(paths))
+    throw new StorageError(refusalMessage("data-deleted", paths));
 }
 
 /** Resolves to the replies of those who respond. */

@@ -1,6 +1,6 @@
 /** Replaces the members of a real etcd cluster in difficult orders. Needs `etcd` on the PATH. */
 import { execFileSync, spawnSync } from "node:child_process";
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { GIVE_UP, SWAP_ADVICE } from "../../../src/server/bootstrap/swap/advice.ts";
@@ -190,6 +190,33 @@ describe.skipIf(version === "")("replacing real etcd", { timeout: 240_000 }, () 
     expect(existsSync(join(members.dataDir(0), "member/snap/db"))).toBe(true);
 
     for (const at of [0, 2]) restore(at, files[1]);
+    await members.startAll(QUORATE);
+    await expectEverywhere(members, keys);
+  });
+
+  test("a deleted member/quorate is rebuilt, but never founds an empty cluster", async () => {
+    const members = await membersOf(3);
+    const pathOf = (at: number, name: string) => join(members.dataDir(at), "member", name);
+    const remove = (at: number, name: string) => rmSync(pathOf(at, name), { recursive: true });
+    await (await members.startAll(ETCD)).put("a", "1");
+    const keys = await keysAt(members.clients(0));
+    await stopAll(members);
+    await members.startAll(QUORATE);
+    await expectEverywhere(members, keys);
+    await members.stop(0);
+    remove(0, "quorate");
+    members.start(0, QUORATE);
+    await logs(members, 0, "recovery is complete");
+
+    await stopAll(members);
+    for (const at of members.all) remove(at, "quorate");
+    for (const at of members.all) members.start(at, QUORATE);
+    await until("a member refuses", () => members.logs.join().includes("etcd's old data again"));
+    await stopAll(members);
+    for (const at of members.all) {
+      for (const name of ["snap", "quorate"]) remove(at, name);
+      for (const name of ["wal", "snap"]) renameSync(pathOf(at, `etcd/${name}`), pathOf(at, name));
+    }
     await members.startAll(QUORATE);
     await expectEverywhere(members, keys);
   });

@@ -40,6 +40,8 @@ export function prepare(dataDir: string, start: Start = {}) {
       walDir,
       convertsEtcdData: command === "etcd",
       join: [],
+      initialCluster: null,
+      restoreFrom: null,
       initialClusterState: joins ? "existing" : "new",
     },
     log: { info() {}, warn: (line: string) => void start.warnings?.push(line) },

@@ -15,10 +15,10 @@ import {
   listDirectory,
 } from "./member-directory.ts";
 import { readMigrationState } from "./migration.ts";
-import { classifyNodeFiles } from "./file-names.ts";
+import { classifyNodeFiles, hasRunIn } from "./file-names.ts";
 import { readLegacyConversion, ORIGIN_FILE } from "./legacy-conversion.ts";
 import type { DirectoryContents } from "./startup-decision.ts";
-import { isSwapUnfinished } from "../swap/status.ts";
+import { isSwapUnfinished, SWAP_FILE } from "../swap/status.ts";
 import { jsonOrNull } from "../../../lib/json.nodejs.ts";
 
 const layoutSchema = z.object({ version: z.int().min(2) });
@@ -47,6 +47,7 @@ export async function describeDirectory(
     oldConversion:
       migration === null ? await readLegacyConversion(paths, { ...options, hasEtcdData }) : null,
     isSwapping: member !== null && isSwapUnfinished(new ReadOnlyNodeDisk(paths.quorate)),
+    isDataDeleted: readsEtcd && isDataDeleted(paths),
     foreignFile: isNew ? findForeignData(paths.dataDir, readsEtcd ? ["member"] : []) : null,
   };
 }
@@ -57,6 +58,20 @@ export function readLayoutVersion({ layoutFile }: MemberPaths): number | null {
   const { data } = layoutSchema.safeParse(jsonOrNull(readFileSync(layoutFile, "utf8")));
   if (data !== undefined) return data.version;
   throw new StorageError(`${layoutFile} is damaged: remove it, and start again`);
+}
+
+/** Whether `member/quorate` has no data, although the rest of `member/` shows that it had some. */
+export function isDataDeleted(paths: MemberPaths): boolean {
+  const names = listDirectory(paths.quorate);
+  const isUsed =
+    classifyNodeFiles(names) !== "none" || hasRunIn(names) || names.includes(SWAP_FILE);
+  if (isUsed || isDirectory(paths.snap)) return false;
+  // A new member creates the folder before the guard file.
+  return wasConverted(paths) || (hasEtcdGuardFile(paths) && !isDirectory(paths.quorate));
+}
+
+export function wasConverted({ retired }: MemberPaths): boolean {
+  return existsSync(retired.database) && !isBlank(retired.database);
 }
 
 function etcdDataIn(paths: MemberPaths): DirectoryContents["etcd"] {

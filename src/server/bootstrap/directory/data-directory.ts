@@ -6,7 +6,7 @@ import { IDENTITY_FILE } from "../../../core/driver/identity.ts";
 import type { Log } from "../../process/log.ts";
 import { makePrivate, describeFsError } from "../../../core/storage/files.nodejs.ts";
 import { DamageError, StorageError } from "../../../core/storage/storage-error.ts";
-import { describeDirectory, readLayoutVersion } from "./contents.ts";
+import { describeDirectory, isDataDeleted, readLayoutVersion } from "./contents.ts";
 import { type DurableFiles, durableFiles } from "./durable-files.ts";
 import { shouldJoin } from "../join.ts";
 import {
@@ -24,7 +24,7 @@ import {
 } from "./migration.ts";
 import { withLockedDisk } from "../offline-disk.ts";
 import { SWAP_ADVICE } from "../swap/advice.ts";
-import { foreignFileMessage, refusalMessage } from "./refusals.ts";
+import { deletedDataMessage, foreignFileMessage, refusalMessage } from "./refusals.ts";
 import { decideStartup, LAYOUT_VERSION, type DirectoryRepair } from "./startup-decision.ts";
 
 export interface DataDirectory {
@@ -37,7 +37,13 @@ export interface DataDirectory {
 export interface PrepareOptions {
   readonly config: Pick<
     Config,
-    "dataDir" | "walDir" | "convertsEtcdData" | "join" | "initialClusterState"
+    | "dataDir"
+    | "walDir"
+    | "convertsEtcdData"
+    | "join"
+    | "initialCluster"
+    | "initialClusterState"
+    | "restoreFrom"
   >;
   readonly log: Pick<Log, "info" | "warn">;
   readonly signal: AbortSignal;
@@ -64,8 +70,10 @@ export async function prepareDataDirectory(options: PrepareOptions): Promise<Dat
 
 async function decideAndRepair(options: PrepareOptions): Promise<DataDirectory> {
   const { config, log, signal } = options;
-  const { dataDir, walDir, convertsEtcdData } = config;
-  const settings = { convertsEtcdData, joins: shouldJoin(config) };
+  const { dataDir, walDir, convertsEtcdData, initialCluster, restoreFrom } = config;
+  const joins = shouldJoin(config);
+  const startsEmpty = !joins && (initialCluster?.size ?? 1) === 1 && restoreFrom === null;
+  const settings = { convertsEtcdData, joins, startsEmpty };
   for (let repairs = 0; repairs < REPAIRS_MAX; repairs++) {
     const paths = memberPathsOf(dataDir, walDir);
     const contents = await describeDirectory(paths, { convertsEtcdData, signal });
@@ -73,6 +81,9 @@ async function decideAndRepair(options: PrepareOptions): Promise<DataDirectory> 
     if (decision.action === "refuse") {
       const message = refusalMessage(decision.refusal, paths, contents);
       throw new (decision.refusal === "no-identity" ? DamageError : StorageError)(message);
+    }
+    if (repairs === 0 && contents.isDataDeleted && contents.top === "none") {
+      log.warn(`${deletedDataMessage(paths)}: only other members or a backup can bring it back`);
     }
     if (decision.action === "repair") {
       await runRepair(decision.repair, paths, options);
@@ -131,6 +142,7 @@ export function nodeDirectoryOf(dataDir: string): string {
     if (layout === null || !hasIdentity(paths.quorate)) return dataDir;
     throw new StorageError(refusalMessage("two-nodes", paths));
   }
+  if (isDataDeleted(paths)) throw new StorageError(refusalMessage("data-deleted", paths));
   if (!isDirectory(paths.quorate)) return dataDir;
   if (layout === null) {
     throw unfinishedSwapError(paths);

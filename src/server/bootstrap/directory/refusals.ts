@@ -1,5 +1,8 @@
 /** The messages for data directories on which a node refuses to start. */
-import { printable } from "../../../lib/text.ts";
+import { existsSync } from "node:fs";
+import { dirname } from "node:path";
+import { numberedSteps, printable } from "../../../lib/text.ts";
+import { rebuildStep } from "../diagnosis/advice.ts";
 import type { MemberPaths } from "./member-directory.ts";
 import { JOIN_FILE } from "./file-names.ts";
 import type { DirectoryContents, StartupRefusal } from "./startup-decision.ts";
@@ -33,6 +36,7 @@ export function refusalMessage(
     "etcd-data-gone":
       `the conversion in ${quorate} is unfinished, and etcd's data is gone: put it back, or ` +
       `move ${member} away to start with an empty member`,
+    "data-deleted": `${deletedDataMessage(paths)}. ${numberedSteps(deletedDataSteps(paths))}`,
     "no-identity":
       `${inMember === null ? dataDir : quorate} has a log or a snapshot, but no identity.json: ` +
       "put that file back if you have its latest version",
@@ -48,6 +52,26 @@ export function refusalMessage(
         : ""),
   };
   return messages[refusal];
+}
+
+export function deletedDataMessage({ quorate }: MemberPaths): string {
+  return `this member has run before, but its data in ${quorate} is missing`;
+}
+
+function deletedDataSteps(paths: MemberPaths): readonly string[] {
+  const { dataDir, member, quorate, snap, etcd, retired } = paths;
+  const convertAgain =
+    "Or convert etcd's old data again on all members, and lose every write since the swap. " +
+    `Create ${etcd.wal}, and move the files of ${retired.wal} there. ` +
+    `Delete ${snap} and any ${quorate}. ` +
+    `Move ${dirname(retired.database)} to ${snap}`;
+  return [
+    "If you have moved that folder, put it back in place of any new one",
+    `If other members accept writes, they have the data. ${rebuildStep(dataDir, true)}`,
+    `Otherwise move ${dataDir} away, and restore a backup`,
+    ...(existsSync(retired.database) && existsSync(retired.wal) ? [convertAgain] : []),
+    `To accept an empty store instead, move ${member} away`,
+  ];
 }
 
 export function foreignFileMessage(dataDir: string, file: string): string {

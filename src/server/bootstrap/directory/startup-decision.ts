@@ -37,6 +37,8 @@ export interface DirectoryContents {
     | "retired";
   /** Whether `member/quorate` records a conversion of etcd's data that has not finished. */
   readonly isSwapping: boolean;
+  /** Whether `member/quorate` was deleted or emptied. */
+  readonly isDataDeleted: boolean;
   /**
    * If version 0.2.0 converted this directory, what has happened to etcd's data since. Otherwise
    * null.
@@ -59,6 +61,8 @@ export interface StartupSettings {
   readonly convertsEtcdData: boolean;
   /** Whether a new node joins a cluster instead of creating one. */
   readonly joins: boolean;
+  /** Whether a new node has neither another member nor a backup to get data from. */
+  readonly startsEmpty: boolean;
 }
 
 /** Which directory holds the node's files: the data directory itself, or `member/quorate`. */
@@ -86,6 +90,7 @@ export type StartupRefusal =
   | "etcd-beside-member"
   | "etcd-log-only"
   | "etcd-data-gone"
+  | "data-deleted"
   | "no-identity"
   | "was-joining"
   | "foreign-file";
@@ -157,6 +162,7 @@ function decideInMember(contents: DirectoryContents, settings: StartupSettings):
   const files = contents.member ?? "none";
   if (etcd === "data")
     return layout === null ? { action: "convert" } : refuse("etcd-beside-member");
+  if (contents.isDataDeleted && settings.startsEmpty) return refuse("data-deleted");
   if (layout !== null && etcd === "retired") {
     return contents.isSwapping ? { action: "convert" } : decideStart(files, "member", settings);
   }
