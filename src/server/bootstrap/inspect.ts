@@ -96,10 +96,9 @@ function inspectOnce(disk: ReadableDisk, path: string): Inspection {
   const { identity, configuration, damage, saved, stranded, last } = report;
   if (damage !== null && !problems.some((line) => damage.endsWith(line))) problems.unshift(damage);
   const isNeeded = identity !== null && isRecovering(identity);
+  const use = isNeeded ? "needed until the node has recovered" : "no longer used";
   for (const name of names.filter((each) => each.endsWith(".damaged"))) {
-    problems.push(
-      `${name} is damaged and ${isNeeded ? "needed until the node has recovered" : "no longer used"}`,
-    );
+    problems.push(`${name} is damaged and ${use}`);
   }
   if (report.isQuarantined) problems.push("the node is quarantined: its state diverged");
   const entries = [

@@ -164,7 +164,7 @@ test("if all members have set their logs aside, recover keeps the intact writes"
   expect(await lostKeys(site, keys)).toEqual(keys.slice(-1));
 });
 
-test("recover lists the entries of a log that was set aside, even if it can keep none", async () => {
+test("recover lists the entries of a log that was set aside, even if it keeps none", async () => {
   const { site, keys } = await stopped("three voters");
   const victim = site.machine("n1");
   damageKey(victim, "key-10");

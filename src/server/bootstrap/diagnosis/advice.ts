@@ -22,7 +22,8 @@ const RESTORE = "If no member has the data, restore a backup";
 export function adviceFor(facts: NodeFacts, { action, others }: Decision, dataDir: string): string {
   const path = quote(resolve(dataDir));
   const own = `--name ${facts.id ?? "<its name>"} --data-dir ${path}`;
-  const restore = `If you have a recent backup, move ${path} away, and run: quorate restore <backup> ${own}`;
+  const restore =
+    `If you have a recent backup, move ${path} away, and run: ` + `quorate restore <backup> ${own}`;
   const recover = `quorate recover ${own} --i-accept-data-loss`;
   const members = `The other members${others.length === 0 ? "" : ` (${others.join(", ")})`}`;
   const rebuild = rebuildStep(path, facts.isEtcd);
@@ -48,7 +49,8 @@ export function adviceFor(facts: NodeFacts, { action, others }: Decision, dataDi
       "Nothing was changed",
       STOP_OTHERS,
       restore,
-      `Otherwise keep what is intact, and lose any writes after entry ${facts.last.index}: ${recover}`,
+      `Otherwise keep what is intact, and lose any writes after entry ${facts.last.index}: ` +
+        recover,
     ],
     restore: [
       "No data is usable here",
@@ -82,7 +84,8 @@ function recoverNewestSteps(facts: NodeFacts, others: readonly NodeId[]): readon
   if (isQuarantined || (identity !== null && isRecovering(identity)))
     return [`On the other member with the newest log, run: ${command}`];
   return [
-    `${logEndOf(facts)}. If another is at least as new, run on the member with the newest: ${command}`,
+    `${logEndOf(facts)}. If another is at least as new, run on the member with the ` +
+      `newest: ${command}`,
     `If none is, recover this node with --before-entry ${last.index + 1} instead`,
   ];
 }
