@@ -35,5 +35,7 @@ export function numberedSteps(steps: readonly string[]): string {
 
 /** Gives each of the `numberedSteps` in a message its own line, for a terminal. */
 export function stepsOnLines(message: string): string {
+  // A key or a path in another message can contain a number in parentheses.
+  if (!message.includes(". (1) ") || !message.includes(". (2) ")) return message;
   return message.replaceAll(/\. \((\d)\) /g, "\n  $1. ");
 }
