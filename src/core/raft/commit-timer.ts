@@ -71,9 +71,9 @@ export class CommitTimer {
     return EQUAL_DISKS_RATIO * this.writeMs;
   }
 
-  /** The lag that a member with an equal disk can have, at the speed of the last commit. */
+  /** The lag that an equal disk can cause, at the speed of the last commit or write. */
   get lagAllowanceMs(): number {
-    return Math.min(EQUAL_DISKS_RATIO * this.lastMs, this.extensionMaxMs);
+    return Math.min(EQUAL_DISKS_RATIO * Math.max(this.lastMs, this.writeMs), this.extensionMaxMs);
   }
 
   onDurable(writeMs: number): void {

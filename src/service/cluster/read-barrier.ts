@@ -19,7 +19,7 @@ export interface ReadBarrierDeps {
   readonly store: KvStore;
   readonly leaders: LeaderWatch;
   readonly readIndexes: Pick<LeaderCalls<ReadProof, ReadIndex>, "submit">;
-  readonly lag: Pick<LagMonitor, "ms" | "track">;
+  readonly lag: Pick<LagMonitor, "ms" | "track" | "confirm">;
   readonly clock: Clock;
   readonly clientUrlOf: (id: NodeId) => string | null;
   readonly load: ClientRequestStats;
@@ -95,20 +95,23 @@ export class ReadBarrier {
    * weakest proof of leadership that the caller accepts.
    */
   waitForReadIndex(deadline: Millis, wanted: ReadProof = "quorum"): Promise<ReadProof> {
-    const { leaders, node, readIndexes } = this.#deps;
+    const { leaders, node, readIndexes, lag, clock } = this.#deps;
     return new Promise((resolve, reject) => {
       let cancel: () => unknown = () => {};
       let attempts = 0;
+      let sentAt = 0;
       const onIndex = (index: Index | null, proof: ReadProof) => {
         if (index === null) return request.retry();
         cancel = node.whenReached(index, () => {
           request.end();
+          lag.confirm(sentAt);
           resolve(proof);
         });
       };
       const request = new LeaderRequest(this.#deps, deadline, {
         send(leader) {
           const attempt = ++attempts;
+          sentAt = clock.now();
           const done = (index: Index | null, proof: ReadProof) => {
             if (attempt === attempts && !request.isEnded) onIndex(index, proof);
           };
@@ -212,5 +215,6 @@ function notReached({ revision: current }: KvStore, revision: number, why: strin
 
 function notConfirmed(leader: NodeId | null): ServiceError {
   if (leader === null) return new ServiceError("NO_LEADER", "no leader is known");
-  return new ServiceError("READ_TIMEOUT", `the leader ${leader} did not confirm the read in time`);
+  const text = `the leader ${leader} did not confirm the read in time, or this node is behind it`;
+  return new ServiceError("READ_TIMEOUT", text);
 }

@@ -32,7 +32,7 @@ import type { WaiterLeases } from "./waiter-leases.ts";
 export interface AcquisitionDeps {
   readonly store: Pick<KvStore, "get" | "clusterTime">;
   readonly clock: Clock;
-  readonly lag: Pick<LagMonitor, "isBehind" | "whenBehind">;
+  readonly lag: Pick<LagMonitor, "whenBehind">;
   readonly queues: LockQueues;
   readonly leases: WaiterLeases;
   readonly writer: LockWriter;
@@ -119,12 +119,10 @@ export class Acquisition {
   }
 
   async #waitInQueue(): Promise<KeyValue> {
-    const { clock, store, queues, lag, isClosed } = this.#deps;
+    const { clock, store, queues, isClosed } = this.#deps;
     const { waitMs, keepsPlace = false } = this.#request;
     const until = (clock.now() + waitMs) as Millis;
     for (;;) {
-      // This node would not see the key deleted, so it lets the key expire.
-      if (lag.isBehind) throw behindError();
       const queue = queues.at(this.#prefix);
       const own = store.get(this.#key);
       if (this.#call.scope?.isClosed === true || queue === null) return this.#giveUp();
@@ -156,8 +154,7 @@ export class Acquisition {
     this.#renewAt ??= (clock.now() + leases.intervalMs(lease)) as Millis;
     if (leases.isRenewable(lease)) {
       const stop = leases.keepAlive(lease, this.#renewAt);
-      await this.#waitForWakeup(until);
-      this.#renewAt = stop();
+      await this.#waitForWakeup(until).finally(() => (this.#renewAt = stop()));
     } else if (clock.now() >= this.#renewAt) await this.#replaceLease(own, lease);
     else await this.#waitForWakeup(Math.min(until, this.#renewAt) as Millis);
   }
@@ -169,10 +166,13 @@ export class Acquisition {
     if (own.modRevision === this.#revision) this.#revision = revision;
   }
 
-  /** Resolves when the key may be the oldest or deleted, at `until`, or if the wait must end. */
+  /**
+   * Resolves when the key may be the oldest or deleted, at `until`, or if the client is gone.
+   * Rejects if this node is behind. It would not see the key deleted, so it lets the key expire.
+   */
   #waitForWakeup(until: Millis): Promise<void> {
     const { clock, queues, lag } = this.#deps;
-    return new Promise((resolve) => {
+    return new Promise((resolve, reject) => {
       const finish = () => {
         stopTimer();
         stopWaiting();
@@ -182,7 +182,10 @@ export class Acquisition {
       };
       const stopTimer = clock.after(Math.ceil(until - clock.now()), finish);
       const stopWaiting = queues.whenFirstInQueue(this.#prefix, this.#key, finish);
-      const stopMonitoring = lag.whenBehind(finish);
+      const stopMonitoring = lag.whenBehind(() => {
+        reject(behindError());
+        finish();
+      });
       const stopListening = this.#call.scope?.onClose(finish);
     });
   }

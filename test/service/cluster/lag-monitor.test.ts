@@ -4,7 +4,7 @@ import { notifyingSink } from "../../../src/core/watch/notifying-sink.ts";
 import { EVENT_KINDS } from "../../../src/core/watch/selection.ts";
 import { ReliableCluster } from "../../verify/sim/reliable-cluster.ts";
 import { leaderOf } from "../../verify/sim/sim-node.ts";
-import { keyFor, putOf } from "../lab.ts";
+import { keyFor, linearizable, putOf } from "../lab.ts";
 
 async function start() {
   const options = { nodes: 3, trailingEntries: 20, repeatPercent: 0, windowMessages: 100 };
@@ -52,9 +52,9 @@ async function start() {
         events.after(ms, () => deliver(from, to, ...rest));
       };
     },
-    readStale(maxStaleMs) {
+    readStale(maxStaleMs, node = follower) {
       const call = { ...cluster.call(), consistency: "stale", maxStaleMs, minRevision: null };
-      const reading = serviceOf(follower).reads.get(keyFor("k"), null, call);
+      const reading = serviceOf(node).reads.get(keyFor("k"), null, call);
       return reading.then(
         () => "served",
         ({ code }) => code,
@@ -67,6 +67,8 @@ const cutFrom = ({ network, nodes, follower }) =>
   network.partition(nodes.map(({ id }) => `${follower.id}>${id}`));
 const cutTo = ({ network, nodes, follower }) =>
   network.partition(nodes.map(({ id }) => `${id}>${follower.id}`));
+const cutAll = ({ network, nodes }) =>
+  network.partition(nodes.flatMap((from) => nodes.map((to) => `${from.id}>${to.id}`)));
 
 test.each([
   ["a hung disk", 2_200, ({ follower }) => (follower.diskFaults.hangs = true)],
@@ -118,6 +120,41 @@ test.each([
   expect(await run.readStale(20_000)).toBe("TOO_STALE");
 });
 
+test("a leader that may have been replaced during its pause serves no max_stale", async () => {
+  const run = await start();
+  const { cluster, leader } = run;
+  cutAll(run);
+  leader.pause(7_000, false);
+  await cluster.runFor(7_000);
+  for (let reads = 0; reads < 20; reads++) {
+    await cluster.runFor(50);
+    expect(await run.readStale(1_000, leader)).toBe("TOO_STALE");
+  }
+});
+
+test("requests that have waited for the end of an outage are served", async () => {
+  const run = await start();
+  const { cluster, nodes, serviceOf } = run;
+  // The outage may end between two probes.
+  for (const node of nodes) serviceOf(node).readProbe.run = async () => {};
+  cutAll(run);
+  for (const node of nodes) void serviceOf(node).tryCatchUp(1_000);
+  await cluster.runFor(15_000);
+  const poll = async (node) => {
+    await serviceOf(node).reads.get(keyFor("k"), null, { ...linearizable(), ...cluster.call() });
+    run.watch(node);
+    return "watching";
+  };
+  const lock = async (node) => {
+    const request = { name: "job", owner: node.id, ttlMs: 1_000, waitMs: 9_000 };
+    return (await serviceOf(node).locks.acquire(request, cluster.call())).owner;
+  };
+  const results = Promise.all([...nodes.map(poll), ...nodes.map(lock)]);
+  run.network.heal();
+  const expected = ["watching", "watching", "watching", "n1", "n2", "n3"];
+  expect(await cluster.settle(results)).toEqual(expected);
+});
+
 test("a healthy follower always serves a max_stale of two heartbeats", async () => {
   const run = await start();
   for (let reads = 0; reads < 100; reads++) {
@@ -163,8 +200,8 @@ describe("no watch ends", () => {
 
   test("if there is no leader for nine seconds", async () => {
     const run = await start();
-    const { nodes, network, cluster } = run;
-    network.partition(nodes.flatMap((from) => nodes.map((to) => `${from.id}>${to.id}`)));
+    const { network, cluster } = run;
+    cutAll(run);
     await cluster.runFor(9_000);
     network.heal();
     await cluster.runFor(15_000);

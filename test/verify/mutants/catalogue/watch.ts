@@ -113,15 +113,13 @@ export const watch: readonly Mutation[] = [
   {
     id: "K9-slow-reads-end-watches",
     breaks: "Watches end when reads time out on all members.",
-    edits: [{ file: monitor, from: "this.#unconfirmedSince = askedAt;", to: "" }],
+    edits: [{ file: monitor, from: "null : askedAt", to: "null : since" }],
     tests: lagTests,
   },
   {
     id: "K9-pause-ends-watches",
     breaks: "Watches end after a pause of all members.",
-    edits: [
-      { file: monitor, from: "this.#observedMs + INTERVAL_MS", to: "Number.POSITIVE_INFINITY" },
-    ],
+    edits: [{ file: monitor, from: "Math.min(elapsedMs, timeouts.peerMs)", to: "elapsedMs" }],
     tests: lagTests,
   },
   {
