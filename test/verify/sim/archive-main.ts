@@ -8,8 +8,10 @@ const { values } = parseArgs({
 const totals = { seeds: 0, exact: 0, refused: 0, restores: 0, rollbacks: 0, stops: 0, forks: 0 };
 for (; totals.seeds < Number(values.seeds); totals.seeds++) {
   const seed = String(Number(values.from) + totals.seeds);
-  const run = new ArchiveRun(seed);
+  let run = new ArchiveRun(seed);
   try {
+    await run.runBursts();
+    run = new ArchiveRun(seed);
     for (const [name, count] of Object.entries(await run.run())) totals[name] += count;
   } catch (error) {
     console.log(`${run.lines.join("\n")}\n\nseed ${seed} failed`, error);

@@ -3,6 +3,7 @@
  * node diverges and the location fails. It checks two properties. A restore gives the exact state,
  * and is refused only if the location lacks it. After the faults end, the latest state becomes
  * restorable in bounded time. Then the cluster is lost several times: see archive-disasters.ts.
+ * A separate run checks that bursts leave no gap while the location works.
  */
 import { setImmediate as othersHaveRun } from "node:timers/promises";
 import { backupRankOf, surveyMsOf, tickMsOf } from "../../../src/backup/archive-steps.ts";
@@ -31,6 +32,7 @@ const FAULTS_MS = 10_000;
 /** The time for a repair, besides the interval between surveys. */
 const REPAIR_MS = 30_000;
 const FAULTS = ["crash", "crash", "partition", "clock", "clock", "target", "file", "diverge"];
+const BURST_FAULTS = ["none", "crash", "partition", "outage"];
 const TARGET_FAULTS = ["down", "down", "unconfirmed", "slow", "late", "clogged", "hanging"];
 
 /** How many requests gave a state or were refused, and how the cluster came back. */
@@ -155,6 +157,29 @@ export class ArchiveRun {
     return this.#result;
   }
 
+  /** Writes many times what a queue holds. Rejects unless the archive gets every revision. */
+  async runBursts(): Promise<void> {
+    const random = this.#random;
+    const queueBytesMax = random.pick([300, 2_000, 8_000]);
+    Object.assign(this.#settings, { backupMs: 3_600_000, queueBytesMax });
+    for (const node of this.#nodes) node.start();
+    await this.#awaitRestorable();
+    for (let bursts = 3; bursts > 0; bursts--) {
+      const faultAt = random.below(10);
+      for (let step = 0; step < 10; step++) {
+        if (step === faultAt) this.#inject(random.pick(BURST_FAULTS));
+        for (let left = random.between(1, 30); left > 0; left--) this.#write();
+        await this.#runFor(random.between(1, 30));
+      }
+      await this.#runFor(3_000);
+      await this.#awaitRestorable();
+    }
+    const [{ to }] = await heldBy(this.#location, 0);
+    assert(to === this.#truth.size + 1, `a burst has left a gap after revision ${to}`);
+    for (let left = 5; left > 0; left--)
+      await this.#checkRestore({ revision: random.between(1, to) });
+  }
+
   get #truth(): Era["truth"] {
     return this.#eras.at(-1).truth;
   }
@@ -243,6 +268,9 @@ export class ArchiveRun {
       node.stop(random.pick(["kill", "power"]));
       const { era } = this.#location;
       later(() => node.isRunning || era !== this.#location.era || node.start());
+    } else if (fault === "outage") {
+      for (const each of this.#nodes) each.stop(random.pick(["kill", "power"]));
+      for (const each of this.#nodes) later(() => each.start());
     } else if (fault === "partition") {
       const at = IDS.indexOf(node.id);
       this.#network.partition(linksWhere(IDS.length, (from, to) => from === at || to === at));

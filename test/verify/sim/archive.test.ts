@@ -15,6 +15,10 @@ test.for(SEEDS)("restores are complete, and the archive heals (seed %s)", async 
   expect((await new ArchiveRun(seed).run()).exact).toBeGreaterThan(0);
 });
 
+test.for(SEEDS.slice(0, sized(3, 30)))("bursts leave no gap (seed %s)", async (seed) => {
+  await expect(new ArchiveRun(seed).runBursts()).resolves.toBeUndefined();
+});
+
 test("a seed always produces the same run", async () => {
   const runs = [new ArchiveRun("1"), new ArchiveRun("1")];
   for (const run of runs) await run.run();
