@@ -19,8 +19,8 @@ export interface Flush {
   applied(): Progress;
   /** How far the location is known to restore this node's log. */
   restorable(): Progress;
-  /** Takes the next step towards that. It may hang. */
-  tick(): Promise<void>;
+  /** Takes the next step towards that. It may hang. Resolves to whether another is due now. */
+  tick(): Promise<boolean>;
 }
 
 export async function flushArchive(flush: Flush): Promise<void> {
@@ -38,8 +38,9 @@ export async function flushArchive(flush: Flush): Promise<void> {
   });
   const delay = () => new Promise<void>((resolve) => clock.after(RETRY_MS, resolve));
   while (!isDone()) {
-    if (!isSafe()) await Promise.race([flush.tick(), timeout.promise]);
-    if (!isDone()) await Promise.race([delay(), last === undefined ? drained : timeout.promise]);
+    const isDue = !isSafe() && (await Promise.race([flush.tick(), timeout.promise]));
+    if (isDue !== true && !isDone())
+      await Promise.race([delay(), last === undefined ? drained : timeout.promise]);
   }
   cancel();
   const warning = describeMissing(flush.restorable(), goal());

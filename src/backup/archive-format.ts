@@ -91,6 +91,8 @@ export const AFTER_PARTS = "backup";
 const MAGIC = Buffer.from("QARC");
 const VERSION = 1;
 export const HEADER_BYTES = MAGIC.length + 1 + 8;
+/** Stands for the digest of a state that the writer had only before its restart. */
+export const NO_DIGEST = "0000000000000000";
 const PIECE_BYTES = 256 * 1024;
 /** Parsing this many names takes about a millisecond. */
 export const NAMES_PER_SLICE = 128;

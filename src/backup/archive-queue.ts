@@ -1,108 +1,252 @@
 /**
- * Holds applied entries until they are archived, because Raft may drop them from its log sooner.
+ * The applied entries that are not archived yet. The log on disk keeps them while it has room, and
+ * the newest are also in memory. See docs/DESIGN-NOTES.md#the-log-archive.
  */
-import type { Clock } from "../lib/clock.ts";
+import type { KvStore } from "../core/kv/store.ts";
 import type { Entry } from "../core/raft/entry.ts";
 import type { RaftLog } from "../core/raft/log.ts";
-import { asIndex, type SnapshotMeta } from "../core/raft/types.ts";
-import type { EntryId } from "./archive-format.ts";
+import { asIndex, type ClusterTime, type SnapshotMeta, ZERO_POSITION } from "../core/raft/types.ts";
+import type { Disk } from "../core/storage/disk.ts";
+import { type LogRead, LogReader } from "../core/storage/log-reader.ts";
+import type { Wal } from "../core/storage/wal.ts";
+import { must } from "../lib/assert.ts";
+import type { Clock } from "../lib/clock.ts";
+import { type EntryId, NO_DIGEST } from "./archive-format.ts";
+import { type BackupSettings, partBytesOf } from "./archive-steps.ts";
 
-/** The heap that a queued entry takes besides its bytes: one object and two views. */
+/** The heap that an entry takes besides its bytes: its objects and two views. */
 const ENTRY_OVERHEAD_BYTES = 300;
 
-/** What the queue reads of Raft's core. */
+/** What the queue needs from its node. */
 export interface LogSource {
-  readonly log: Pick<RaftLog, "base" | "applied" | "entryAt">;
-  readonly snapshot: SnapshotMeta | null;
+  readonly core: {
+    readonly log: Pick<RaftLog, "applied" | "entryAt">;
+    readonly snapshot: SnapshotMeta | null;
+  };
+  readonly store: Pick<KvStore, "commands" | "digest" | "digestAt" | "revision" | "bumpRevision">;
+  readonly disk: Disk;
+  readonly wal: Pick<Wal, "durable" | "write" | "retainFrom" | "removedIndex">;
 }
 
+interface QueueDeps {
+  readonly source: LogSource;
+  readonly settings: BackupSettings;
+  readonly clock: Clock;
+}
+
+/** What is known about the log up to an entry, without the bytes of that entry. */
+interface Checkpoint extends EntryId {
+  /** A running total of the entries' sizes. Only differences have a meaning. */
+  readonly offset: number;
+  /** The store had at least this revision. */
+  readonly revision: number;
+  /** Only a checkpoint with a digest can end a part. */
+  readonly digest?: string;
+}
+
+export interface PartContent {
+  readonly entries: readonly Entry[];
+  readonly digest: string;
+}
+
+const START: Checkpoint = { ...ZERO_POSITION, time: 0 as ClusterTime, offset: 0, revision: 0 };
+
 export class ArchiveQueue {
-  readonly #bytesMax: number;
-  readonly #clock: Clock;
-  #entries: Entry[] = [];
-  /** The revision after each entry, or a lower one inside a batch of applied entries. */
-  #revisions: number[] = [];
-  #lastRevision = 0;
-  /** The queue begins after this index. */
-  #base = 0;
-  #baseId: EntryId | null = null;
+  readonly #deps: QueueDeps;
+  readonly #reader: LogReader;
+  /** The queue begins after this entry. */
+  #released = START;
+  #last = START;
+  /** Where parts can begin and end, in the order of the log. They are about a part apart. */
+  #checkpoints: Checkpoint[] = [];
+  /** The entries in memory, which follow `#cacheBase`. */
+  #cache: { readonly entry: Entry; readonly checkpoint: Checkpoint }[] = [];
+  #cacheBase = START;
+  /** Reads from the disk that begin before this entry have failed. */
+  #unreadableIndex = 0;
   /** When the first entry that is not archived was committed, even if it has been dropped since. */
   #waitingSince: number | null = null;
   /** When the last entry was committed. */
   #lastAt = 0;
-  /** The memory that the entries take. */
-  bytes = 0;
-  /** The entries that were released as archived reach at least this revision. */
-  releasedRevision = 0;
 
-  /** When the queue grows beyond `bytesMax`, it drops its oldest entries. */
-  constructor(bytesMax: number, clock: Clock) {
-    this.#clock = clock;
-    this.#bytesMax = bytesMax;
+  constructor(deps: QueueDeps) {
+    this.#deps = deps;
+    this.#reader = new LogReader(deps.source.disk, deps.source.wal);
   }
 
   get lastIndex(): number {
-    return this.#base + this.#entries.length;
+    return this.#last.index;
   }
 
-  get entries(): readonly Entry[] {
-    return this.#entries;
+  /** The entries up to this one are neither in memory nor on disk. */
+  get droppedIndex(): number {
+    const onDisk = Math.max(this.#deps.source.wal.removedIndex, this.#unreadableIndex);
+    return Math.min(onDisk, this.#cacheBase.index);
+  }
+
+  /** The memory that all entries would take. */
+  get bytes(): number {
+    return memoryBetween(this.#released, this.#last);
+  }
+
+  /** The entries that were released as archived reach at least this revision. */
+  get releasedRevision(): number {
+    return this.#released.revision;
   }
 
   /** For how long the oldest entry has waited. */
   get ageMs(): number {
-    return this.#waitingSince === null ? 0 : this.#clock.now() - this.#waitingSince;
+    return this.#waitingSince === null ? 0 : this.#deps.clock.now() - this.#waitingSince;
   }
 
-  /** Takes the entries that were applied since the last call, which have led to `revision`. */
-  collect({ log, snapshot }: LogSource, revision: number): void {
-    if (log.applied === this.lastIndex) return;
-    if (log.base.index > this.lastIndex) {
-      // The node has started from a snapshot, or has installed one.
-      this.#drop(this.#entries.length);
-      this.#base = log.base.index;
-      this.#baseId = snapshot?.index === log.base.index ? snapshot : null;
+  /** Takes the entries that were applied since the last call. Returns whether they fill a part. */
+  collect(): boolean {
+    const { source, settings, clock } = this.#deps;
+    const { core, store } = source;
+    if (core.log.applied === this.lastIndex) return false;
+    const partEnd = this.#partEnd;
+    const entries: Entry[] = [];
+    const after = Math.max(this.lastIndex, core.snapshot?.index ?? 0);
+    for (let index = after + 1; index <= core.log.applied; index++)
+      entries.push(core.log.entryAt(asIndex(index)));
+    let commands = store.commands - entries.filter(({ kind }) => kind === "command").length;
+    if (core.snapshot !== null && after > this.lastIndex) this.#skipTo(core.snapshot, commands);
+    for (const entry of entries) {
+      if (entry.kind === "command") commands++;
+      const { revision } = entry.index === core.log.applied ? store : this.#last;
+      this.#last = checkpointOf(entry, this.#last.offset + entry.bytes.length, revision);
+      this.#cache.push({ entry, checkpoint: this.#last });
+      const bytes = memoryBetween(this.#partEnd, this.#last);
+      const digest = bytes >= partBytesOf(settings) ? store.digestAt(commands) : null;
+      if (digest !== null) this.#add([{ ...this.#last, digest }]);
     }
-    for (let index = this.lastIndex + 1; index <= log.applied; index++) {
-      const entry = log.entryAt(asIndex(index));
-      this.#entries.push(entry);
-      this.#revisions.push(index === log.applied ? revision : this.#lastRevision);
-      this.bytes += entry.bytes.length + ENTRY_OVERHEAD_BYTES;
-    }
-    [this.#lastAt, this.#lastRevision] = [this.#clock.now(), revision];
+    this.#lastAt = clock.now();
     this.#waitingSince ??= this.#firstAt();
-    while (this.bytes > this.#bytesMax) this.#drop(Math.ceil(this.#entries.length / 4));
+    while (memoryBetween(this.#cacheBase, this.#last) > settings.queueBytesMax)
+      this.#evict(Math.ceil(this.#cache.length / 4));
+    return this.#partEnd !== partEnd;
   }
 
-  /** Returns the id of the entry at `index`, or null if it was dropped or is not applied yet. */
-  idAt(index: number): EntryId | null {
-    return index === this.#base ? this.#baseId : (this.#entries[index - this.#base - 1] ?? null);
+  /** Returns null if the entry was dropped, is not applied yet, or needs `find` first. */
+  at(index: number): Checkpoint | null {
+    if (index < this.droppedIndex) return null;
+    if (index === this.#cacheBase.index) return this.#cacheBase;
+    const cached = this.#cache[index - this.#cacheBase.index - 1]?.checkpoint;
+    return cached ?? this.#checkpoints.find((each) => each.index === index) ?? null;
   }
 
-  /** The encoded size of the entries up to `index`. */
-  sizeUpTo(index: number): number {
-    const entries = this.#entries.slice(0, Math.max(0, index - this.#base));
-    return entries.reduce((sum, { bytes }) => sum + bytes.length, 0);
+  /** Makes the entry known to `at` until a later one is released, if this node has it. */
+  async find(index: number): Promise<void> {
+    if (index > this.lastIndex || index < this.droppedIndex) return;
+    const known = this.at(index);
+    this.#add(known === null ? await this.#scan(index) : [known]);
+  }
+
+  /** The encoded size of the entries after `from` and up to `to`, or 0 if either is unknown. */
+  sizeBetween(from: number, to: number): number {
+    const [first, last] = [this.at(from), this.at(to)];
+    return first === null || last === null ? 0 : Math.max(0, last.offset - first.offset);
+  }
+
+  /** The entries after `index` that fit in memory, and at least one. Null if any is lost. */
+  async partAfter(index: number): Promise<PartContent | null> {
+    const { source, settings } = this.#deps;
+    const from = must(this.at(index), "a part would leave a hole");
+    const ends = [
+      ...this.#checkpoints.filter((each) => each.index > index && each.digest !== undefined),
+      { ...this.#last, digest: source.store.digest },
+    ];
+    const fitting = ends.findLast((each) => memoryBetween(from, each) <= settings.queueBytesMax);
+    const end = must(fitting ?? ends[0], "nothing to archive");
+    const cached = this.#cache
+      .map(({ entry }) => entry)
+      .filter((entry) => entry.index > index && entry.index <= end.index);
+    const last = cached.length === 0 ? end : this.#cacheBase;
+    const stored: Entry[] = [];
+    const onEntry = (entry: Entry): void =>
+      void stored.splice(entry.index - index - 1, stored.length, entry);
+    if (last.index > index && !(await this.#read({ first: index + 1, last, onEntry }))) return null;
+    this.#add([end]);
+    return { entries: stored.concat(cached), digest: end.digest ?? NO_DIGEST };
   }
 
   /** Drops the entries up to `index`, which are archived. */
   release(index: number): void {
-    if (index < this.#base) return;
-    this.releasedRevision = this.#revisions[index - this.#base - 1] ?? this.releasedRevision;
-    this.#drop(index - this.#base);
-    this.#waitingSince = this.#entries.length === 0 ? null : this.#firstAt();
+    this.#released = must(this.at(index), "an unknown entry is released");
+    const later = this.#checkpoints.filter((each) => each.index > index);
+    this.#checkpoints = [this.#released, ...later];
+    this.#evict(index - this.#cacheBase.index);
+    // After a restart, the last archived entry shows whether the archive is from this log.
+    this.#deps.source.wal.retainFrom(index);
+    const since = Math.max(this.#firstAt(), this.#waitingSince ?? Number.NEGATIVE_INFINITY);
+    this.#waitingSince = index === this.lastIndex ? null : since;
+  }
+
+  /** The node has started from a snapshot, or has installed one. */
+  #skipTo(snapshot: SnapshotMeta, commands: number): void {
+    const digest = this.#deps.source.store.digestAt(commands) ?? NO_DIGEST;
+    const start = { ...checkpointOf(snapshot, 0, this.releasedRevision), digest };
+    [this.#released, this.#cacheBase, this.#last] = [start, start, start];
+    [this.#checkpoints, this.#cache] = [[start], []];
+  }
+
+  /**
+   * Reads the checkpoints from `first` to the next known one. After a restart, that can span many
+   * parts. Their digests are unknown, and their offsets also count overwritten entries.
+   */
+  async #scan(first: number): Promise<Checkpoint[]> {
+    const next = this.#checkpoints.find(({ index }) => index > first) ?? this.#last;
+    const last = next.index < this.#cacheBase.index ? next : this.#cacheBase;
+    const previous = this.#checkpoints.findLast(({ index }) => index < first);
+    const revision = previous?.revision ?? 0;
+    const partBytes = previous === undefined ? partBytesOf(this.#deps.settings) : Infinity;
+    const found: Checkpoint[] = [];
+    let offset = 0;
+    const onEntry = (entry: Entry): void => {
+      while ((found.at(-1)?.index ?? 0) >= entry.index) found.pop();
+      offset += entry.bytes.length;
+      const [before, checkpoint] = [found.at(-1), checkpointOf(entry, offset, revision)];
+      if (before === undefined) found.push(checkpoint);
+      else if (memoryBetween(before, checkpoint) >= partBytes)
+        found.push({ ...checkpoint, digest: NO_DIGEST });
+    };
+    if (!(await this.#read({ first, last, onEntry }))) return [];
+    return found.map((each) => ({ ...each, offset: each.offset - offset + last.offset }));
+  }
+
+  async #read(read: Omit<LogRead, "done">): Promise<boolean> {
+    const isComplete = await new Promise<boolean>((resolve) => {
+      this.#reader.read({ ...read, done: (ok) => this.#deps.clock.defer(() => resolve(ok)) });
+    });
+    if (!isComplete) this.#unreadableIndex = Math.max(this.#unreadableIndex, read.first + 1);
+    return isComplete;
+  }
+
+  #add(checkpoints: readonly Checkpoint[]): void {
+    const { droppedIndex } = this;
+    this.#checkpoints = [...this.#checkpoints, ...checkpoints]
+      .sort((one, other) => one.index - other.index)
+      .filter(({ index }, at, all) => index >= droppedIndex && index !== all[at - 1]?.index);
+  }
+
+  get #partEnd(): Checkpoint {
+    return this.#checkpoints.findLast(({ digest }) => digest !== undefined) ?? this.#released;
   }
 
   #firstAt(): number {
-    return this.#lastAt - ((this.#entries.at(-1)?.time ?? 0) - (this.#entries[0]?.time ?? 0));
+    const first = this.at(this.#released.index + 1) ?? this.#released;
+    return this.#lastAt - (this.#last.time - first.time);
   }
 
-  #drop(count: number): void {
-    this.#revisions.splice(0, count);
-    for (const entry of this.#entries.splice(0, count)) {
-      this.bytes -= entry.bytes.length + ENTRY_OVERHEAD_BYTES;
-      this.#base = entry.index;
-      this.#baseId = entry;
-    }
+  #evict(count: number): void {
+    this.#cacheBase = this.#cache.splice(0, count).at(-1)?.checkpoint ?? this.#cacheBase;
   }
+}
+
+function checkpointOf(entry: EntryId, offset: number, revision: number): Checkpoint {
+  return { index: entry.index, term: entry.term, time: entry.time, offset, revision };
+}
+
+function memoryBetween(from: Checkpoint, to: Checkpoint): number {
+  return to.offset - from.offset + ENTRY_OVERHEAD_BYTES * (to.index - from.index);
 }

@@ -21,6 +21,9 @@ const PATIENCE_TICKS = { begin: 3, end: 30 };
 /** The same wait during a stop. Members often stop together, and one backup serves them all. */
 const STOP_PATIENCE_MS = 1_000;
 
+/** In a burst, the wait for each earlier node's next part, as a share of the usual interval. */
+const BURST_PATIENCE_SHARE = 1 / 10;
+
 export interface BackupSettings {
   /** The interval between full backups. */
   readonly backupMs: number;
@@ -28,7 +31,7 @@ export interface BackupSettings {
   readonly partMs: number;
   /** How many full backups to keep. */
   readonly keep: number;
-  /** The memory for entries that are not archived yet. */
+  /** The memory for entries that are not archived yet. Older ones are read from the disk. */
   readonly queueBytesMax: number;
   /** The ids of clusters whose backups are no reason to warn of a fork. */
   readonly ignored?: readonly string[];
@@ -44,6 +47,7 @@ export const NEEDS = {
   first: "the log archive needs one to begin with",
   recipients: "the newest one is not encrypted to the current --backup-recipient",
   divergence: "a member whose state has diverged may have written the newest files",
+  backlog: "the log archive may not catch up before this node stops",
   regular: "it is due",
   size: "the log archive has grown large",
 } as const;
@@ -57,6 +61,10 @@ export interface Situation {
   readonly end: Point | null;
   /** Whether this node lacks the entry at `end`, so that it cannot continue the archive. */
   readonly hasGap: boolean;
+  /** Whether no running member has the entries after `end`. */
+  readonly isGapFinal: boolean;
+  /** For how long no other node has been seen to continue the archive. */
+  readonly peersIdleMs: number;
   /** The applied entries that are not archived yet. */
   readonly queue: { readonly ageMs: number; readonly bytes: number };
   /** See `backupRankOf`. */
@@ -73,6 +81,8 @@ export interface Situation {
   readonly isBackingOff: boolean;
   /** Whether the node is shutting down. */
   readonly isStopping: boolean;
+  /** Whether it has completed a backup since the shutdown began. */
+  readonly hasFinalBackup: boolean;
 }
 
 export type Step =
@@ -109,6 +119,8 @@ export function needOf(situation: Situation): Need | null {
   // replace each other's backups forever.
   if (survey.hasOtherRecipients && (situation.rank === 0 || isTurnToAppend(situation)))
     return "recipients";
+  const isFarBehind = situation.queue.bytes > Math.max(settings.queueBytesMax, base?.bytes ?? 0);
+  if (isFarBehind && situation.isStopping && !situation.hasFinalBackup) return "backlog";
   if (backupAgeMs === null || backupAgeMs >= settings.backupMs) return "regular";
   const logBytes = (end?.offset ?? 0) - (base?.label?.offset ?? 0);
   const bytesMax = Math.max(settings.replayBytes ?? REPLAY_BYTES, 2 * (base?.bytes ?? 0));
@@ -130,7 +142,7 @@ export function patienceMs(situation: Situation, need: Need): number {
   const endMs = need === "regular" ? settings.backupMs : PATIENCE_TICKS.end * tickMs;
   const eachMs = survey.isBackupPending ? endMs : PATIENCE_TICKS.begin * tickMs;
   // Another node may still have the entries of a gap. Each of them gets its turn to append first.
-  const gapMs = need === "gap" ? (voters + 1) * settings.partMs : 0;
+  const gapMs = need === "gap" && !situation.isGapFinal ? (voters + 1) * settings.partMs : 0;
   return gapMs + (rank ?? voters) * eachMs;
 }
 
@@ -139,12 +151,14 @@ function mayAppend({ survey, hasGap, queue, task }: Situation): boolean {
   return queue.bytes > 0 && !hasGap && (!survey.hasOtherRecipients || task === "backUp");
 }
 
-function isTurnToAppend({ settings, queue, rank, voters }: Situation): boolean {
+function isTurnToAppend({ settings, queue, rank, voters, peersIdleMs }: Situation): boolean {
   const { partMs, queueBytesMax } = settings;
   if (rank === 0)
     return queue.ageMs >= partMs - tickMsOf(settings) || queue.bytes >= partBytesOf(settings);
   // Without a leader, the last entries matter most, so any node may write them.
-  return queue.ageMs > ((rank ?? voters) + 1) * partMs || queue.bytes > queueBytesMax / 2;
+  const waitMs = (rank ?? voters) * partMs;
+  if (queue.bytes <= queueBytesMax / 2) return queue.ageMs > waitMs + partMs;
+  return peersIdleMs > waitMs * BURST_PATIENCE_SHARE;
 }
 
 export function partBytesOf({ queueBytesMax }: BackupSettings): number {

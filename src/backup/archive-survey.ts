@@ -50,12 +50,17 @@ export interface Survey {
   readonly isShared: boolean;
 }
 
+export interface Gap {
+  readonly after: Point;
+  readonly until: number;
+}
+
 /** The end of an archive. */
 export interface Tail {
   /** The last point of the newest generation; null if the archive is empty. */
   readonly end: Point | null;
   /** The entries that the previous generation lacks to reach the newest; null if there are none. */
-  readonly gap: { readonly after: Point; readonly until: number } | null;
+  readonly gap: Gap | null;
   /** Changes whenever a backup begins or is complete. */
   readonly backupNames: string;
   readonly hasOrigin: boolean;

@@ -3,27 +3,14 @@
  * `nextStep` what to do, and does that. It has no clock, timer or file of its own, so that the
  * simulator can run it.
  */
-import { Readable } from "node:stream";
 import type { RaftNode } from "../core/driver/node.ts";
-import type { KvStore } from "../core/kv/store.ts";
 import { asIndex } from "../core/raft/types.ts";
 import { AssertionError, assert, must } from "../lib/assert.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Log } from "../lib/log.ts";
 import { internalCall } from "../net/request/call.ts";
-import type { Backup, BackupHealth, Backups, LastBackup } from "../service/backups.ts";
-import {
-  archiveFolder,
-  type EntryId,
-  encodePart,
-  fingerprintOf,
-  labelName,
-  type Origin,
-  type Point,
-  partName,
-  sealName,
-  startName,
-} from "./archive-format.ts";
+import type { BackupHealth, Backups, LastBackup } from "../service/backups.ts";
+import { type Origin, type Point, sealName } from "./archive-format.ts";
 import { flushArchive, type Progress } from "./archive-flush.ts";
 import { prune } from "./archive-pruning.ts";
 import { ArchiveQueue, type LogSource } from "./archive-queue.ts";
@@ -48,6 +35,7 @@ import {
   type View,
   viewOf,
 } from "./archive-survey.ts";
+import { ArchiveWriter } from "./archive-writer.ts";
 import { unusedSecond, uploadBackup } from "./backup-upload.ts";
 import { type BackupTarget, backupName, reasonOf, type StoredBackup } from "./target.ts";
 import { originMarksOf } from "./timelines.ts";
@@ -58,15 +46,15 @@ const RETRY_MS = 5 * 60_000;
 const BEGIN_TIMEOUT_MS = 30_000;
 
 /** What the archiver needs from its node. */
-export interface BackupSource {
-  readonly core: LogSource;
+export interface BackupSource extends LogSource {
   readonly node: Pick<RaftNode<unknown>, "whenReached">;
-  readonly store: Pick<KvStore, "digest" | "revision" | "bumpRevision">;
   readonly backups: Pick<Backups, "begin">;
   /** See `backupRankOf`. */
   rank(): number | null;
   /** The number of voters. */
   voters(): number;
+  /** Whether another member responds, and may have the entries after `index`. */
+  mayPeerContinue(index: number): Promise<boolean>;
   /** The cluster id, or null until the cluster's first command has set it. */
   clusterId(): string | null;
   /** The cluster that this one was restored from, if the restore ran on this node. */
@@ -89,7 +77,7 @@ export interface ArchiverDeps {
   /** Resolves when the next slice of long work may run. */
   readonly pause: () => Promise<void>;
   /** Asks for a tick before the next regular one. */
-  tickNow(): void;
+  readonly tickNow: () => void;
   /** Fires at shutdown. */
   readonly signal: AbortSignal;
 }
@@ -97,15 +85,16 @@ export interface ArchiverDeps {
 export class Archiver implements BackupHealth {
   readonly #deps: ArchiverDeps;
   readonly #queue: ArchiveQueue;
+  readonly #writer: ArchiveWriter;
   readonly #startedAt: number;
   #view: View | null = null;
   /** Why a backup is needed, and since when no node has made one or continued the archive. */
   #need: { readonly need: Need; readonly end: Point | null; readonly since: number } | null = null;
   /** When the first listing began that has failed or is still running. */
   #unansweredSince: number | null = null;
-  /** The last generation that differed from this node's log. The queue may drop the evidence. */
-  #foreignGeneration: number | null = null;
   #task: Situation["task"] = null;
+  #isGapFinal = false;
+  #peerAppendedAt = 0;
   #isPruneDue = false;
   #isStopping = false;
   /** The last entry of a backup that ended during the stop, which has no time to list it. */
@@ -119,7 +108,8 @@ export class Archiver implements BackupHealth {
 
   constructor(deps: ArchiverDeps) {
     this.#deps = deps;
-    this.#queue = new ArchiveQueue(deps.settings.queueBytesMax, deps.clock);
+    this.#queue = new ArchiveQueue(deps);
+    this.#writer = new ArchiveWriter(this.#queue, deps);
     this.#startedAt = deps.clock.now();
   }
 
@@ -127,15 +117,10 @@ export class Archiver implements BackupHealth {
   follow(): void {
     const { source, settings, clock, signal } = this.#deps;
     const queue = this.#queue;
-    let bytesAtTick = 0;
     const collect = (): void => {
       if (signal.aborted) return;
-      queue.collect(source.core, source.store.revision);
+      if (queue.collect()) clock.defer(this.#deps.tickNow);
       source.node.whenReached(asIndex(queue.lastIndex + 1), collect);
-      bytesAtTick = Math.min(bytesAtTick, queue.bytes);
-      if (queue.bytes < bytesAtTick + partBytesOf(settings)) return;
-      bytesAtTick = queue.bytes;
-      clock.defer(() => this.#deps.tickNow());
     };
     if (settings.partMs > 0) collect();
   }
@@ -144,6 +129,11 @@ export class Archiver implements BackupHealth {
     const newest = this.#view?.survey.backups.at(-1);
     if (newest === undefined) return null;
     return { at: newest.at, bytes: newest.bytes, to: this.#deps.target.text };
+  }
+
+  get continuesFrom(): number | null {
+    const { settings, source } = this.#deps;
+    return settings.partMs === 0 || source.isQuarantined() ? null : this.#queue.droppedIndex;
   }
 
   get lagMs(): number | null {
@@ -156,7 +146,8 @@ export class Archiver implements BackupHealth {
     const view = this.#view;
     if (view === null || view.survey.base === null || view.survey.hasOtherRecipients) return null;
     // As after the loss of the last part, or an overflow of the queue.
-    const endsEarly = this.#lacks(view.end) && (view.end?.index ?? 0) < this.#queue.lastIndex;
+    const endsEarly =
+      this.#writer.lacks(view.end) && (view.end?.index ?? 0) < this.#queue.lastIndex;
     const hasArchive = this.#deps.settings.partMs > 0 && hasBase(view);
     const isUnbroken = hasArchive && !view.survey.hasHole && !endsEarly;
     const ageMs = isUnbroken ? this.#queue.ageMs : Math.max(1, this.#ageOf(view, view.survey.base));
@@ -190,33 +181,37 @@ export class Archiver implements BackupHealth {
     const end = view.end?.index ?? 0;
     // Without a leader, a node cannot catch up with an archive that its peers have continued.
     const isBehind = end > this.#queue.lastIndex && this.#deps.source.rank() === null;
-    const index = Math.max(base.index, isBehind || !this.#lacks(view.end) ? end : 0);
-    return { index, revision: Math.max(base.revision, this.#queue.releasedRevision) };
+    const index = isBehind || !this.#writer.lacks(view.end) ? end : base.index;
+    const baseRevision = (view.survey.base?.index ?? 0) <= end ? base.revision : 1;
+    return { index, revision: Math.max(baseRevision, this.#queue.releasedRevision) };
   }
 
   /** Must be called every `tickMsOf`. An upload or prune continues after it has resolved. */
   async tick(): Promise<void> {
-    if (!this.#isStopping) await this.#tick();
+    if (!this.#isStopping && (await this.#tick())) this.#deps.clock.defer(this.#deps.tickNow);
   }
 
-  async #tick(): Promise<void> {
-    const { source, target, clock, log, pause } = this.#deps;
+  /** Resolves to whether it has appended, and the next part is full. */
+  async #tick(): Promise<boolean> {
+    const { source, target, settings, clock, log, pause } = this.#deps;
     // A backup with a provisional id would never be pruned, and `quorate restore` would find
     // backups of two clusters.
     const cluster = source.clusterId();
-    if (cluster === null || source.isQuarantined()) return;
+    if (cluster === null || source.isQuarantined()) return false;
     const place = { target, cluster, pause };
     try {
       this.#unansweredSince ??= clock.now();
       if (!this.#isIdle) await this.#look(place);
       this.#unansweredSince = null;
-      await this.#act(place);
+      const hasAppended = await this.#act(place);
       await this.#checkForFork(place);
       if (this.#warned.delete("target")) log.info(`${target.text} is reachable again`);
+      return hasAppended && this.#queue.bytes >= partBytesOf(settings);
     } catch (error) {
-      if (!this.#isFailure(error)) return;
+      if (!this.#isFailure(error)) return false;
       const text = `backup to ${target.text} failed: ${reasonOf(error)}; retrying`;
       if (!this.#warned.has("target")) this.#warnOnce("target", text);
+      return false;
     }
   }
 
@@ -236,15 +231,17 @@ export class Archiver implements BackupHealth {
     this.#warnOnce("fork", await findFork(place, settings.ignored ?? []));
   }
 
-  async #act(place: ArchivePlace): Promise<void> {
+  /** Resolves to whether it has appended. */
+  async #act(place: ArchivePlace): Promise<boolean> {
     const situation = this.#situationIn(must(this.#view, "no listing"));
     const step = nextStep(situation, this.#noteNeed(situation));
     switch (step.kind) {
       case "wait":
-        return;
+        return false;
       case "append": {
-        const end = await this.#append(place, step.after);
-        return this.#setView({ ...must(this.#view, "no listing"), end });
+        const end = await this.#writer.append(place, step.after);
+        this.#setView({ ...must(this.#view, "no listing"), end });
+        return true;
       }
       case "prune":
         this.#begin("prune", () => this.#prune(place));
@@ -265,7 +262,9 @@ export class Archiver implements BackupHealth {
       settings,
       survey: view.survey,
       end: view.end,
-      hasGap: this.#lacks(view.end),
+      hasGap: this.#writer.lacks(view.end) || view.gap !== null,
+      isGapFinal: this.#isGapFinal,
+      peersIdleMs: clock.now() - this.#peerAppendedAt,
       queue: this.#queue,
       rank: source.rank(),
       voters: source.voters(),
@@ -275,6 +274,7 @@ export class Archiver implements BackupHealth {
       isPruneDue: this.#isPruneDue,
       isBackingOff: clock.now() < this.#backoff.until && !this.#isStopping,
       isStopping: this.#isStopping,
+      hasFinalBackup: this.#lastBackupIndex > 0,
     };
   }
 
@@ -303,19 +303,14 @@ export class Archiver implements BackupHealth {
   async #look(place: ArchivePlace): Promise<void> {
     const { source, settings, clock } = this.#deps;
     const before = this.#view;
-    const tail = await findTail(place, before?.end ?? null);
+    const tail = await findTail(place, before?.gap?.after ?? before?.end ?? null);
+    if (tail.end?.index !== before?.end?.index) this.#peerAppendedAt = clock.now();
     const origin = tail.hasOrigin ? null : source.origin();
     if (origin !== null) {
       const others = (await timelinesAt(place)).filter(({ cluster }) => cluster !== place.cluster);
-      for (const mark of originMarksOf(origin, others)) await this.#write(place, mark, []);
+      for (const mark of originMarksOf(origin, others)) await this.#writer.write(place, mark);
     }
-    // The node that began a generation lacked some entries. This one may still have them.
-    const { gap } = tail;
-    if (gap !== null && !this.#lacks(gap.after) && this.#queue.lastIndex > gap.after.index) {
-      const { index } = await this.#append(place, gap.after);
-      // The later entries are needed to continue the new generation.
-      this.#queue.release(Math.min(index, gap.until));
-    }
+    const gap = tail.gap && (await this.#writer.fillGap(place, tail.gap));
     const isUnchanged =
       before?.backupNames === tail.backupNames &&
       clock.now() - before.surveyedAt < surveyMsOf(settings) &&
@@ -327,30 +322,18 @@ export class Archiver implements BackupHealth {
     const view = isCurrent
       ? { ...before, ...tail }
       : await viewOf(place, { tail, before }, this.#deps);
+    const end = view.end?.index ?? Number.POSITIVE_INFINITY;
+    await this.#queue.find(end);
+    const isDropped = end < (this.continuesFrom ?? 0);
+    this.#isGapFinal = isDropped && !this.#isStopping && !(await source.mayPeerContinue(end));
     // The first tick of a stop may run beside a regular one, whose result is then newer.
-    if (this.#view === before) this.#setView(view);
+    if (this.#view === before) this.#setView({ ...view, gap });
   }
 
   #setView(view: View): void {
     this.#view = view;
-    if (view.end !== null && !this.#lacks(view.end)) this.#queue.release(view.end.index);
-  }
-
-  /** Archives the entries after `after`, and resolves to the new end. */
-  async #append(place: ArchivePlace, after: Point): Promise<Point> {
-    this.#queue.release(after.index);
-    const entries = [...this.#queue.entries];
-    const last = must(entries.at(-1), "nothing to archive");
-    assert(entries[0]?.index === after.index + 1, "a part would leave a hole");
-    const part = {
-      generation: after.generation,
-      first: after.index + 1,
-      index: last.index,
-      offset: after.offset + this.#queue.sizeUpTo(last.index),
-      fingerprint: this.#fingerprint(last),
-    };
-    await this.#write(place, partName(part), encodePart(entries, this.#deps.source.store.digest));
-    return part;
+    const { end, gap } = view;
+    if (end !== null && gap === null && !this.#writer.lacks(end)) this.#queue.release(end.index);
   }
 
   /** Runs long work beside the ticks, so that the log is still archived. */
@@ -395,7 +378,10 @@ export class Archiver implements BackupHealth {
     const call = { ...internalCall(BEGIN_TIMEOUT_MS, clock), ...read };
     const backup = await source.backups.begin(call);
     try {
-      for (const mark of this.#marksOf(backup, { at, end })) await this.#write(place, mark, []);
+      const points = [backup.position, this.#view?.end];
+      await Promise.all(points.map((each) => this.#queue.find(each?.index ?? Infinity)));
+      const marks = this.#writer.marksOf(backup, { at, end, newest: this.#view?.end ?? end });
+      for (const mark of marks) await this.#writer.write(place, mark);
       const bytes = await uploadBackup({
         backup,
         name,
@@ -410,38 +396,11 @@ export class Archiver implements BackupHealth {
         },
       });
       if (this.#isStopping) this.#lastBackupIndex = backup.position?.index ?? 0;
-      await this.#write(place, sealName({ at, bytes, recipients: target.recipients }), []);
+      await this.#writer.write(place, sealName({ at, bytes, recipients: target.recipients }));
       return { name, at, bytes };
     } finally {
       backup.release();
     }
-  }
-
-  /**
-   * The names of the files that precede a backup. It starts a new generation, unless this node can
-   * continue the archive from `end`.
-   */
-  #marksOf(backup: Backup, { at, end }: { at: number; end: Point | null }): readonly string[] {
-    const position = must(backup.position, "a backup without a log position");
-    const { index } = position;
-    const label = {
-      index,
-      fingerprint: this.#fingerprint(position),
-      at,
-      revision: backup.revision,
-    };
-    const newest = this.#view?.end ?? end;
-    const from = [newest, end].find((each) => each !== null && !this.#lacks(each));
-    if (from) {
-      const offset = from.offset + this.#queue.sizeUpTo(index);
-      return [labelName({ ...label, generation: from.generation, offset })];
-    }
-    const generation = (newest?.generation ?? 0) + 1;
-    // The backup has all committed entries, so an archive that ends later is from another log.
-    const isFork =
-      end?.generation === generation - 1 &&
-      (end.index > index || end.generation === this.#foreignGeneration);
-    return [startName({ generation, isFork }), labelName({ ...label, generation, offset: 0 })];
   }
 
   async #prune(place: ArchivePlace): Promise<void> {
@@ -454,25 +413,6 @@ export class Archiver implements BackupHealth {
     } catch (error) {
       if (this.#isFailure(error)) log.warn(`cannot prune ${target.text}: ${reasonOf(error)}`);
     }
-  }
-
-  #write({ target, cluster }: ArchivePlace, name: string, pieces: Iterable<Buffer>): Promise<void> {
-    const source = Readable.from(pieces, { objectMode: false });
-    return target.write(`${archiveFolder(cluster)}/${name}`, source, this.#deps.signal);
-  }
-
-  /** Whether the archive ends with an entry that this node does not have. */
-  #lacks(end: Point | null): boolean {
-    if (end === null) return false;
-    const own = this.#deps.settings.partMs === 0 ? null : this.#queue.idAt(end.index);
-    if (own === null) return true;
-    const isForeign = this.#fingerprint(own) !== end.fingerprint;
-    if (isForeign) this.#foreignGeneration = end.generation;
-    return isForeign;
-  }
-
-  #fingerprint(entry: EntryId): string {
-    return fingerprintOf(entry, this.#deps.source.store.bumpRevision);
   }
 
   #ageOf({ madeAt }: View, { name }: StoredBackup): number {

@@ -4,7 +4,7 @@ import { decodeConfiguration } from "../core/raft/membership.ts";
 import type { Configuration } from "../core/raft/types.ts";
 import { AssertionError } from "../lib/assert.ts";
 import { OperatorError } from "../lib/operator-error.ts";
-import type { EntryId } from "./archive-format.ts";
+import { type EntryId, NO_DIGEST } from "./archive-format.ts";
 import type { ReadBackupOptions } from "./backup-content.ts";
 import { readStored } from "./backup-file.ts";
 import { type PlacedBackup, placeOf } from "./backup-order.ts";
@@ -69,7 +69,7 @@ export function* applyPart(state: ReplayState, read: ReadPart, advice = ""): Gen
   }
   state.lastGeneration = Math.max(state.lastGeneration, part.generation);
   if (store.digest === read.digest) [state.isConfirmed, state.mismatch] = [true, null];
-  else {
+  else if (read.digest !== NO_DIGEST) {
     const text = `${file} does not lead to the state that it records${advice}`;
     state.mismatch ??= new OperatorError(text);
   }

@@ -17,6 +17,7 @@ import {
   snapshotLimits,
 } from "./config/sizing.ts";
 import { memoryAllowances } from "./config/memory.ts";
+import { durationMs } from "./config/values.ts";
 import type { Quota } from "../core/kv/commands/command.ts";
 import { FORMAT, FORMAT_4 } from "../core/kv/format.ts";
 import { DOWNGRADE_FORMAT } from "../core/kv/snapshot/downgrade.ts";
@@ -89,6 +90,7 @@ export async function openNode(
     snapshots: snapshotLimits(config),
     resultsBytesMax: memoryAllowances().results,
     segmentBytesMax: segmentBytes(config),
+    isArchived: context.backupTarget !== null && durationMs(config.backupLogEvery) > 0,
     allowsFiller: () => store.format >= FORMAT_4,
     disk,
     runtime: runtimeOf(context),

@@ -3,6 +3,7 @@ import { type BackupSettings, backupRankOf, tickMsOf } from "../backup/archive-s
 import { Archiver, type BackupSource } from "../backup/archiver.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import { nodeClock } from "../lib/clock.nodejs.ts";
+import { asCallError } from "../service/cluster/leader-calls.ts";
 import { nextSlice } from "../net/request/slices.ts";
 import type { Context } from "./context.ts";
 import type { NodeId } from "../core/raft/types.ts";
@@ -37,6 +38,7 @@ export function startBackups(
 
 function backupSourceOf(parts: NodeComponents): BackupSource {
   const { self, leaders, opened, peers, service } = parts;
+  const { calls } = parts.transport;
   const isRunning = (id: NodeId): boolean =>
     id === self.id || peers.get(id)?.isResponding !== false;
   const origin = readOrigin(parts.disk);
@@ -45,10 +47,20 @@ function backupSourceOf(parts: NodeComponents): BackupSource {
     core: opened.raft.core,
     node: opened.node,
     store: parts.store,
+    disk: parts.disk,
+    wal: opened.wal,
     voters: () => opened.node.currentMembers().configuration.voters.length,
     rank() {
       const { voters } = opened.node.currentMembers().configuration;
       return backupRankOf(self.id, leaders.leader, voters.filter(isRunning));
+    },
+    async mayPeerContinue(index) {
+      const replies = peers.members.map(async ({ id }) => {
+        const report = await calls.report(id, null, service.timeouts.peerMs).catch(asCallError);
+        const { archivesFrom = 0 } = report instanceof Error ? { archivesFrom: null } : report;
+        return archivesFrom !== null && archivesFrom <= index;
+      });
+      return (await Promise.all(replies)).includes(true);
     },
     clusterId: () => publicClusterId(parts),
     origin() {

@@ -54,6 +54,8 @@ export interface BackupHealth {
   readonly restorableAgeMs: number | null;
   /** Like `restorableAgeMs`, but grows while nothing can be restored. Null without an archive. */
   readonly lagMs: number | null;
+  /** The lowest index from which this node can continue the archive; null if it never can. */
+  readonly continuesFrom: number | null;
   flush(drained: Promise<void>, timeoutMs: number): Promise<void>;
 }
 

@@ -11,6 +11,7 @@ import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { inspectLocation } from "../../src/backup/inspect-location.ts";
 import { readStore } from "../../src/backup/read-store.ts";
 import { timelinesIn } from "../../src/backup/select-timeline.ts";
+import { segmentName } from "../../src/core/storage/segment.ts";
 import { Jobs } from "../../src/lib/jobs.nodejs.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { Lab, type LabOptions, putOf, within } from "../service/lab.ts";
@@ -50,7 +51,7 @@ async function start(
   const [archivers, starters, stops] = [new Map(), new Map(), new Map()];
   const divergences = new Map<string, number>();
   await lab.leader();
-  for (const { id, node, core, store, service } of lab.nodes) {
+  for (const { id, node, core, disk, wal, store, service } of lab.nodes) {
     store.listen((change) => change === "applied" && digests.set(store.revision, store.digest));
     const target = new FolderTarget(folder);
     for (const method of ["list", "names", "sizes", "write", "remove"]) {
@@ -69,6 +70,8 @@ async function start(
     const source = {
       node,
       core,
+      disk,
+      wal,
       store,
       backups: service.backups,
       rank: () => ranks.get(id),
@@ -169,10 +172,76 @@ test.for(sized([1], [1, 2, 3, 4, 5]))(
   },
 );
 
+/** Thirty writes of LARGE exceed the queue's memory, and snapshots release their segments. */
+const SMALL = { snapshotEntries: 5, segmentBytes: 2_000, settings: { queueBytesMax: 20_000 } };
+const LARGE = "x".repeat(1_000);
+
+/** Starts a node, and lets its archive fall behind by more than its memory holds. */
+async function startBehind(options = {}) {
+  const cluster = await start(["n1"], { ...SMALL, ...options });
+  cluster.faults.set("n1", "refused");
+  const [first, last] = [await cluster.write(), await cluster.write(60, LARGE)];
+  return { ...cluster, ...cluster.lab.nodes[0], first, last };
+}
+
+test.for([false, true])(
+  "a backlog is archived from the disk (restart: %s)",
+  async (isRestarted) => {
+    const cluster = await startBehind();
+    if (isRestarted) cluster.restart("n1");
+    cluster.faults.clear();
+    await cluster.archived();
+    for (let revision = cluster.first; revision <= cluster.last; revision += 10)
+      await cluster.expectRestorable(revision);
+    expect([cluster.backups().length, cluster.wal.retainedBytes(0)]).toEqual([1, 0]);
+    const { parts } = await cluster.listing();
+    expect(Math.max(...parts.map(({ first, index }) => index - first))).toBeLessThan(20);
+  },
+);
+
+test("a backlog that was archived only in part after a restart restores that far", async () => {
+  const cluster = await startBehind();
+  cluster.restart("n1");
+  cluster.faults.clear();
+  await cluster.archived();
+  await cluster.stop();
+  for (const { name } of (await cluster.listing()).parts.slice(-2))
+    rmSync(join(cluster.folder, "quorate-abcd.archive", name));
+  expect((await readStore(cluster.folder, "latest")).revision).toBeGreaterThan(cluster.first);
+});
+
+test("a write that exceeds the queue's memory is archived", async () => {
+  const cluster = await start(["n1"], SMALL);
+  await cluster.expectRestorable(await cluster.writeArchived(1, LARGE.repeat(300)));
+  expect(cluster.backups()).toHaveLength(1);
+});
+
+test("a gap that no member can fill is reported, and the backup does not wait for them", async () => {
+  const source = { voters: () => 1e9, mayPeerContinue: async () => false };
+  const cluster = await startBehind({ source });
+  cluster.disk.remove(segmentName(cluster.wal.durable[3].sequence));
+  await cluster.write();
+  cluster.faults.clear();
+  await cluster.archived();
+  expect(cluster.lines).toContain("making a full backup, because the log archive has a gap");
+  await expect(cluster.expectRestorable(cluster.first + 10)).rejects.toThrow("lacks the log");
+});
+
+test("a stopping node archives its whole backlog, and begins a backup beside it", async () => {
+  const cluster = await startBehind();
+  const flushed = cluster.archivers.get("n1").flush(Promise.resolve(), 60_000);
+  cluster.faults.clear();
+  await flushed;
+  await cluster.expectRestorable(cluster.last - 1);
+  expect(cluster.lines.join()).toContain("may not catch up");
+  expect(cluster.lines.join()).not.toContain("may be missing");
+});
+
 test.for(["refused", "hanging"])(
   "a failing backup target (%s) blocks no writes, and the archive queue stays bounded",
   async (fault) => {
-    const cluster = await start(["n1"], { settings: { queueBytesMax: 20_000 } });
+    const cluster = await start(["n1"], SMALL);
+    cluster.lab.nodes[0].wal.limitRetained(0);
     cluster.faults.set("n1", fault);
     const short = await cluster.write(5);
     await until("the lag grows", () => cluster.lags()[0] > 50);
@@ -318,7 +387,8 @@ describe("a stopping node", () => {
   });
 
   test("makes a full backup if it cannot continue the archive", async () => {
-    const cluster = await stopping({ settings: { queueBytesMax: 20_000 } });
+    const cluster = await stopping(SMALL);
+    cluster.lab.nodes[0].wal.limitRetained(0);
     cluster.faults.set("n1", "refused");
     const last = await cluster.write(30, "x".repeat(1_000));
     cluster.ranks.set("n1", 0);

@@ -11,6 +11,7 @@ export function startArchiver({ source, target, settings, jobs, lines }): Archiv
     source: {
       rank: () => 0,
       voters: () => 1,
+      mayPeerContinue: async () => true,
       clusterId: () => "abcd",
       origin: () => null,
       isQuarantined: () => false,

@@ -46,6 +46,8 @@ export interface LabNode {
   readonly id: NodeId;
   readonly node: RaftNode<KvResult>;
   readonly core: OpenNode<KvResult>["raft"]["core"];
+  readonly disk: NodeDisk;
+  readonly wal: OpenNode<KvResult>["wal"];
   readonly store: KvStore;
   readonly service: KvService;
   readonly leaders: LeaderWatch;
@@ -68,6 +70,7 @@ export interface LabOptions {
   readonly sleptMs?: () => number;
   /** Take a snapshot after this many entries, and keep no trailing entries. */
   readonly snapshotEntries?: number;
+  readonly segmentBytes?: number;
   /** The format that all members can read (see format.ts). Defaults to the newest. */
   readonly format?: number;
   /** Each node's capacity. Unlimited by default. */
@@ -202,7 +205,7 @@ export class Lab {
             logBytes: 64 * MIB,
             trailingEntries: 0,
           },
-          segmentBytesMax: 64 * MIB,
+          segmentBytesMax: this.#options.segmentBytes ?? 64 * MIB,
           disk,
           runtime: this.#runtime(),
           transport: this.#transportOf(id, disk),
@@ -239,7 +242,7 @@ export class Lab {
       audit: null,
       signedTokens: null,
     });
-    return { id, node, core: raft.core, store, service, leaders };
+    return { id, node, core: raft.core, disk, wal: opened.wal, store, service, leaders };
   }
 
   async #openDisk(): Promise<NodeDisk> {

@@ -69,7 +69,7 @@ export interface SnapshotDeps {
   /** Calls `run` in the next iteration of the event loop. */
   readonly defer: (run: () => void) => void;
   readonly after: (ms: number, run: () => void) => void;
-  readonly wal: Pick<Wal, "release" | "write">;
+  readonly wal: Pick<Wal, "release" | "write" | "limitRetained">;
   readonly onEvent: (event: SnapshotEvent) => void;
   /** A peer did not accept the whole snapshot, so its file may be damaged. */
   readonly onSendFailed: (name: string) => void;
@@ -269,7 +269,11 @@ export class Snapshots {
     // A takeover would restart the transfer.
     core.commitTimer.expectProgressBy(core.now + core.electionTimer.timeoutMaxMs);
     if (this.incoming === null || !this.incoming.matchesChunk(chunk)) {
-      if (this.deps.disk.space().freeOnDisk < chunk.bytes) return respond(NO_SPACE);
+      if (this.deps.disk.space().freeOnDisk < chunk.bytes) {
+        // The sender tries again, and the snapshot would replace these segments anyway.
+        this.deps.wal.limitRetained(0);
+        return respond(NO_SPACE);
+      }
       this.beginReceiving(chunk);
     }
     const { incoming } = this;

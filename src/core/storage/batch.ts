@@ -32,6 +32,7 @@ import {
   ByteWriter,
   MalformedError,
   catchMalformed,
+  getU32,
   NewerFormatError,
   putU32,
   putU64,
@@ -118,6 +119,7 @@ const HEADER_BYTES = 40;
 export const HEAD_BYTES = TAG_BYTES + HEADER_BYTES;
 const CHAIN_AT = 24;
 const STATE_LENGTH_AT = 28;
+const ENTRIES_LENGTH_AT = 32;
 const CONTENT_CHECKSUM_AT = 36;
 /**
  * The entries of a batch below this size are copied when they are read, so that they do not keep a
@@ -220,6 +222,14 @@ export function readSegmentStart(
   return position && { position, end: head.end };
 }
 
+/** Decodes the sectors of one batch, and may overwrite them. Returns null if they are damaged. */
+export function decodeBatch(sectors: Uint8Array, head: BatchHead): Batch | null {
+  if (crc32c(sectors.subarray(HEAD_BYTES)) !== head.contentChecksum) return null;
+  let batch = null as Batch | null;
+  catchMalformed(() => void (batch = decodeContent(sectors, true)));
+  return batch;
+}
+
 /** The entries of a damaged batch that precede the damage. Each has a checksum of its own. */
 export function intactEntries(file: Uint8Array, location: UnchainedLocation): Entry[] {
   const { offset } = location;
@@ -247,21 +257,28 @@ function readFrom(file: Uint8Array, location: BatchLocation, isDisposable: boole
     return damaged(offset, "the batch's checksum is wrong");
   }
   try {
-    const reader = new SectorReader(file, offset);
-    reader.take(HEADER_BYTES);
-    const state = decodeState(reader.take(stateLength));
-    const entries = decodeEntries(
-      isDisposable && entriesLength >= IN_PLACE_BYTES_MIN
-        ? reader.takeInPlace(entriesLength)
-        : reader.take(entriesLength, entryMemory(entriesLength)),
-    );
-    const commit = readCommitRecord(paddingOf(file.subarray(offset, end), length));
-    return { kind: "whole", batch: { ...state, entries, commit }, end, checksum };
+    const batch = decodeContent(file.subarray(offset, end), isDisposable);
+    return { kind: "whole", batch, end, checksum };
   } catch (error) {
     if (!(error instanceof MalformedError)) throw error;
     if (error instanceof NewerFormatError) return { kind: "newer", offset, what: error.message };
     return damaged(offset, error.message);
   }
+}
+
+function decodeContent(sectors: Uint8Array, isDisposable: boolean): Batch {
+  const reader = new SectorReader(sectors, 0);
+  const header = reader.take(HEADER_BYTES);
+  const stateLength = getU32(header, STATE_LENGTH_AT);
+  const entriesLength = getU32(header, ENTRIES_LENGTH_AT);
+  const state = decodeState(reader.take(stateLength));
+  const entries = decodeEntries(
+    isDisposable && entriesLength >= IN_PLACE_BYTES_MIN
+      ? reader.takeInPlace(entriesLength)
+      : reader.take(entriesLength, entryMemory(entriesLength)),
+  );
+  const commit = readCommitRecord(paddingOf(sectors, HEADER_BYTES + stateLength + entriesLength));
+  return { ...state, entries, commit };
 }
 
 /**

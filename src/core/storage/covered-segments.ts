@@ -2,7 +2,7 @@
  * Finds the log segments that startup can skip, because the snapshot covers all their entries. They
  * stay on disk in case that snapshot is damaged, and the scrub checks them.
  */
-import type { Index } from "../raft/types.ts";
+import { asIndex, type Index } from "../raft/types.ts";
 import { readSegmentStart } from "./batch.ts";
 import type { ReadableDisk } from "./disk.ts";
 import { isFiller } from "./filler.ts";
@@ -27,7 +27,7 @@ export function coveredSegments(
     const first = sequences[at] ?? 0;
     if (sequences[at - 1] !== first - 1) break;
     const name = segmentName(first);
-    const start = readSegmentStart(disk.read(name, { offset: 0, length: SECTOR_BYTES }), first);
+    const start = startOf(disk, first);
     if (start === null || start.position.index > index) continue;
     // The last append may be torn, so reading must not start at a segment that has only that
     // append.
@@ -36,12 +36,18 @@ export function coveredSegments(
       .filter((sequence, place) => place < at && first - sequence === at - place)
       .map((sequence) => {
         const bytes = sizeWithoutFiller(disk, sequence);
-        return { sequence, bytes, lastIndex: start.position.index };
+        const end = (startOf(disk, sequence + 1) ?? start).position.index;
+        return { sequence, bytes, lastIndex: asIndex(Math.min(end, start.position.index)) };
       });
     const total = covered.reduce((sum, { bytes }) => sum + bytes, 0);
     return total >= COVERED_BYTES_MIN ? covered : [];
   }
   return [];
+}
+
+function startOf(disk: ReadableDisk, sequence: number): ReturnType<typeof readSegmentStart> {
+  const sector = disk.read(segmentName(sequence), { offset: 0, length: SECTOR_BYTES });
+  return readSegmentStart(sector, sequence);
 }
 
 /**

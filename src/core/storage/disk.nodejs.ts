@@ -243,6 +243,13 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
     });
   }
 
+  closeFile(name: string): void {
+    this.#queues.add(name, (next) => {
+      this.#files.close(name);
+      next();
+    });
+  }
+
   /** Waits for running calls, closes all files, and unlocks the directory. */
   async close(): Promise<void> {
     await this.#queues.idle();

@@ -74,6 +74,8 @@ export interface Disk extends ReadableDisk {
   rename(from: string, to: string, done: OnDurable): void;
   /** Removes the file, if it exists. A crash may undo this. */
   remove(name: string): void;
+  /** Frees the descriptor of a file that gets no more writes. */
+  closeFile?(name: string): void;
   /** The disk space now. */
   space(): DiskSpace;
 }

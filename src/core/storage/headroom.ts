@@ -11,7 +11,7 @@ import type { Wal } from "./wal.ts";
 
 export interface HeadroomDeps {
   readonly disk: Disk;
-  readonly wal: Pick<Wal, "counters" | "release">;
+  readonly wal: Pick<Wal, "counters" | "release" | "retainedBytes" | "limitRetained">;
   readonly snapshots: Pick<SnapshotStore, "newest" | "releasable" | "keep">;
   /** `heldBytes` is an upper bound on the size of a snapshot of the current state. */
   readonly state: {
@@ -34,6 +34,8 @@ const RESERVE_BYTES_MAX = 16 * MIB;
 const RESERVE_SHARE = 1 / 32;
 /** Once the disk is low, it needs this multiple of the required space to recover. */
 const HYSTERESIS = 1.25;
+/** Segments that wait for the log archive may take these shares of the disk and its spare space. */
+const RETAINED_SHARE = { total: 1 / 4, spare: 1 / 2 };
 const PIECE_BYTES = MIB;
 /** The number of 32-bit words in the smallest file system block. */
 const BLOCK_WORDS = 128;
@@ -97,10 +99,12 @@ export class Headroom {
   check(): void {
     const { disk, wal, snapshots, state } = this.deps;
     this.last = disk.space();
-    const { free, freeOnDisk } = this.last;
+    // Retained segments count as free space, because they are removed before the disk fills up.
+    const retained = wal.retainedBytes(snapshots.releasable);
+    const [free, freeOnDisk] = [this.last.free + retained, this.last.freeOnDisk + retained];
     const reserve = reserveBytes(this.last);
-    const replaced = (snapshots.newest?.bytes ?? 0) + wal.counters().bytesOnDisk;
-    this.filesBytes = replaced;
+    this.filesBytes = (snapshots.newest?.bytes ?? 0) + wal.counters().bytesOnDisk;
+    const replaced = this.filesBytes - retained;
     const snapshot = Math.min(state.heldBytes, replaced);
     const logBytesMax = Math.min(this.deps.logBytesMax, Math.max(LOG_BYTES_USUAL, snapshot));
     const hasReserve = disk.list().includes(RESERVE_FILE);
@@ -116,6 +120,8 @@ export class Headroom {
     // The older snapshot, and the log since then, are needed only if the newer one is damaged.
     snapshots.keep(isFilling ? 1 : 2);
     wal.release(snapshots.releasable);
+    const spare = (free - 2 * needed) * RETAINED_SHARE.spare;
+    wal.limitRetained(Math.min(spare, this.last.total * RETAINED_SHARE.total));
     if (!hasReserve && !this.low && !this.isMakingReserve) this.makeReserve(reserve);
   }
 

@@ -42,6 +42,8 @@ export interface WalOptions {
   readonly allowsFiller?: () => boolean;
   /** Runs after the first batch of a segment and after the final one, before they are confirmed. */
   readonly markEnd?: MarkEnd;
+  /** Whether all segments are retained until the first call of `retainFrom`. */
+  readonly isArchived?: boolean;
 }
 
 export interface WalCounters {
@@ -67,6 +69,8 @@ const SMALL_BATCHES_BEFORE_FILLER = 4;
  * After a filler write finds the disk full, this many batches are written before the next attempt.
  */
 const FULL_DISK_BATCHES = 1000;
+/** Limits the retained segments, because a node often lists its directory. */
+const RETAINED_SEGMENTS_MAX = 1024;
 
 /** A Raft `Write` as the log needs it: `reset` is only the snapshot's position. */
 export interface LogWrite extends Omit<Write, "reset"> {
@@ -111,6 +115,9 @@ export class Wal {
   private chain: number;
   private commit: CommitRecord | null = null;
   private released = asIndex(0);
+  private retainedFrom: number;
+  private retainedBytesMax = Number.POSITIVE_INFINITY;
+  private removed = 0;
   private batches = 0;
   private bytesWritten = 0;
 
@@ -123,6 +130,7 @@ export class Wal {
     this.segments = [...start.segments];
     this.nextSequence = start.next.sequence;
     this.chain = start.next.chain;
+    this.retainedFrom = options.isArchived ? 0 : Number.POSITIVE_INFINITY;
     start.prepare(() => this.flush());
   }
 
@@ -142,6 +150,28 @@ export class Wal {
     this.removeReleased();
   }
 
+  /** Retains the released segments with entries from `index` on, for the log archive. */
+  retainFrom(index: number): void {
+    this.retainedFrom = index;
+    this.removeReleased();
+  }
+
+  /** Sets the space for retained segments. Beyond it, the oldest are removed. */
+  limitRetained(bytesMax: number): void {
+    this.retainedBytesMax = bytesMax;
+    this.removeReleased();
+  }
+
+  /** The size of the segments that only the archive can need, once `index` is released. */
+  retainedBytes(index: Index): number {
+    return totalBytes(this.segmentsUpTo(Math.max(index, this.released)));
+  }
+
+  /** The last entry that this process has removed from the disk, or 0. */
+  get removedIndex(): number {
+    return this.removed;
+  }
+
   /** The commit record that a restart would find, once the append in flight is durable. */
   get commitRecord(): CommitRecord | null {
     return this.commit;
@@ -154,7 +184,7 @@ export class Wal {
 
   counters(): WalCounters {
     const { batches, bytesWritten } = this;
-    const bytesOnDisk = this.segments.reduce((sum, segment) => sum + segment.bytes, 0);
+    const bytesOnDisk = totalBytes(this.segments);
     return { batches, bytesWritten, segments: this.segments.length, bytesOnDisk };
   }
 
@@ -225,6 +255,7 @@ export class Wal {
       content.reset !== null;
     const before = begins ? null : this.current;
     if (begins) this.fillerEnd = 0;
+    if (begins && this.current !== null) this.disk.closeFile?.(segmentName(this.current.sequence));
     const sequence = before?.sequence ?? this.nextSequence++;
     const location = { segment: sequence, offset: before?.bytes ?? 0, chain: this.chain };
     const batch = begins
@@ -249,6 +280,7 @@ export class Wal {
     this.disk.writeAt(segmentName(sequence), { offset: location.offset, bytes }, () => {
       this.batches++;
       this.bytesWritten += bytes.length;
+      this.removed = content.reset?.index ?? this.removed;
       this.keep(written, content.reset !== null);
       const { markEnd } = this.options;
       if (markEnd && (begins || commit?.isFinal)) markEnd(written, finish);
@@ -291,22 +323,33 @@ export class Wal {
     this.removeReleased();
   }
 
-  /**
-   * Removes the segments that a snapshot covers. The newest segment is always kept, because it
-   * holds the hard state and the position of the log.
-   */
+  /** Removes the segments that a snapshot covers, unless they are retained. */
   private removeReleased(): void {
-    while (this.segments.length > 1) {
-      const [oldest] = this.segments;
-      if (oldest === undefined || oldest.lastIndex > this.released) return;
+    const released = this.segmentsUpTo(this.released);
+    let bytes = totalBytes(released);
+    for (const [at, oldest] of released.entries()) {
+      const fits = bytes <= this.retainedBytesMax && released.length - at <= RETAINED_SEGMENTS_MAX;
+      if (fits && oldest.lastIndex >= this.retainedFrom) return;
+      bytes -= oldest.bytes;
+      this.removed = Math.max(this.removed, oldest.lastIndex);
       this.segments.shift();
       this.remove(oldest.sequence);
     }
   }
 
+  /** Never includes the newest segment, which holds the hard state and the position of the log. */
+  private segmentsUpTo(index: number): readonly Segment[] {
+    const needed = this.segments.findIndex(({ lastIndex }) => lastIndex > index);
+    return this.segments.slice(0, needed < 0 ? this.segments.length - 1 : needed);
+  }
+
   private remove(sequence: number): void {
     this.disk.remove(segmentName(sequence));
   }
+}
+
+function totalBytes(segments: readonly Segment[]): number {
+  return segments.reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
 function sizeOf(write: LogWrite | null): number {

@@ -58,6 +58,8 @@ const nodeReport = z.object({
   watchers: number,
   /** The start time of the latest backup that the node knows of, or null. */
   lastBackup: z.iso.datetime().nullable(),
+  /** See `BackupHealth.continuesFrom`. Releases before 0.8.0 omit it. */
+  archivesFrom: number.nullable().optional(),
   /** Newest first. */
   events: z.array(event).readonly(),
   /** The peer URLs of all members known to the node. Older versions omit it. */

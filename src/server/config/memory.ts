@@ -61,7 +61,7 @@ export function memoryAllowances(available = availableBytes()) {
     connections: take(300 * MIB, 1 / 2),
     /** The log while a snapshot is written. */
     log: take(bytes / 4, 2 / 3),
-    /** Replaced versions that a scheduled backup keeps. It also limits the archive's queue. */
+    /** Replaced versions that a scheduled backup keeps. It also limits the archive's cache. */
     backup: take(requests / 2, 1 / 2),
     /** The results of recent entries, for the writes that this node has forwarded. */
     results: take(32 * MIB, 2 / 3),

@@ -155,7 +155,7 @@ function logBytesMax(config: Config): number {
   return Math.floor(Math.min(memoryAllowances().log, ofDisk, ofQuota));
 }
 
-/** The WAL segment size. Large segments slow startup, and each segment holds a file descriptor. */
+/** The WAL segment size. Large segments slow startup, and small ones fill the directory. */
 export function segmentBytes(config: Config): number {
   const bytes = Math.max(SEGMENT_BYTES_MIN, Math.floor(logBytesMax(config) / LOG_SEGMENTS));
   return Math.min(bytes, SEGMENT_BYTES_MAX, config.snapshotBytes);

@@ -36,7 +36,12 @@ export interface ReportedService {
     readonly count: number;
     readonly eventsSent: { perSecond(now: Millis): number };
   };
-  readonly backups: { readonly scheduled: { readonly last: CompletedBackup | null } | null };
+  readonly backups: {
+    readonly scheduled: {
+      readonly last: CompletedBackup | null;
+      readonly continuesFrom: number | null;
+    } | null;
+  };
   raftStatus(): RaftStatus;
   storeStatus(): StoreTotals;
 }
@@ -91,6 +96,7 @@ export class SelfReport {
       p99Ms: p99s.length === 0 ? null : Math.max(...p99s),
       watchers: watches.count,
       lastBackup: last === null ? null : new Date(last.at).toISOString(),
+      archivesFrom: service.backups.scheduled?.continuesFrom ?? null,
       members: service.members.view().members.map(({ name, peerUrl }) => ({ name, peerUrl })),
     };
   }

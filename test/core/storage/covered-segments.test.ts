@@ -47,7 +47,7 @@ test("segments covered by the snapshot are not read, and are kept until released
   writeNow(rig, { entries: [entry(6, 1)] });
   rig.storage.wal.release(meta(2, 1).index);
   rig.scheduler.settle();
-  expect(segmentsOf(rig)).toEqual([1, 2, 3, 4, 5, 6].map(segmentName));
+  expect(segmentsOf(rig)).toEqual([3, 4, 5, 6].map(segmentName));
   rig.storage.wal.release(meta(3, 1).index);
   rig.scheduler.settle();
   expect(segmentsOf(rig)).toEqual([4, 5, 6].map(segmentName));

@@ -159,3 +159,27 @@ test("a snapshot that does not fit is abandoned, and leaves no file", () => {
   expect(saved).toBe(null);
   expect(rig.disk.list().filter((name) => name.endsWith(".tmp"))).toEqual([]);
 });
+
+describe("segments that are retained for the log archive", () => {
+  function retain(count: number): void {
+    rig.storage.wal.retainFrom(0);
+    check();
+    for (const each of entries(1, count, 1)) writeNow(rig, { entries: [each] });
+    for (const index of [count - 1, count]) saveNow(rig, meta(index, 1), ["x"]);
+  }
+
+  test("take at most a quarter of the disk", () => {
+    retain(Math.floor(CAPACITY / 2 / 512));
+    check();
+    expect(rig.storage.wal.retainedBytes(0)).toBeGreaterThan(CAPACITY / 5);
+    expect(rig.storage.wal.retainedBytes(0)).toBeLessThanOrEqual(CAPACITY / 4);
+  });
+
+  test("give way to other files, without a low disk", () => {
+    retain(70);
+    leaveFree(100);
+    check();
+    expect([headroom.isLow, headroom.canSave]).toEqual([false, true]);
+    expect(rig.storage.wal.retainedBytes(0)).toBe(0);
+  });
+});

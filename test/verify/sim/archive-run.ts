@@ -108,6 +108,7 @@ export class ArchiveRun {
         events,
         network,
         wallClock,
+        isArchived: true,
         onEvent: () => {},
         onStart: (node, life) => this.#start(node, life),
         onChange: (node, now) => this.#services.changed(node, now),
@@ -219,6 +220,10 @@ export class ArchiveRun {
         core: life.raft.core,
         node: life.node,
         store,
+        disk: node.disk,
+        wal: life.wal,
+        mayPeerContinue: async (index) =>
+          running().some((id) => (this.#archivers.get(id).continuesFrom ?? Infinity) <= index),
         backups: service.backups,
         rank: () => backupRankOf(node.id, life.node.status().leader, running()),
         voters: () => IDS.length,

@@ -45,6 +45,7 @@ export interface SimNodeDeps {
   readonly ids: readonly NodeId[];
   /** See RaftOptions. Defaults to 0. */
   readonly leaseMs?: number;
+  readonly isArchived?: boolean;
   readonly seed: string;
   readonly options: SimOptions;
   readonly events: EventQueue;
@@ -202,6 +203,7 @@ export class SimNode {
         trailingEntries: deps.options.trailingEntries,
       },
       segmentBytesMax: deps.options.segmentBytesMax,
+      isArchived: deps.isArchived,
       // Each start writes log format 1 first, as after an upgrade.
       allowsFiller: () => store.commands > 0,
       disk: this.disk,

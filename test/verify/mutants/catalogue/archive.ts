@@ -75,7 +75,7 @@ export const archive: readonly Mutation[] = [
     breaks: "A node continues the archive of a different log.",
     edits: [
       {
-        file: "src/backup/archiver.ts",
+        file: "src/backup/archive-writer.ts",
         from: "return isForeign;",
         to: "return false;",
       },
