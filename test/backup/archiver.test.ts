@@ -216,7 +216,7 @@ test("a write that exceeds the queue's memory is archived", async () => {
   expect(cluster.backups()).toHaveLength(1);
 });
 
-test("a gap that no member can fill is reported, and the backup does not wait for them", async () => {
+test("a gap that no member can fill is reported, and gets a backup at once", async () => {
   const source = { voters: () => 1e9, mayPeerContinue: async () => false };
   const cluster = await startBehind({ source });
   cluster.disk.remove(segmentName(cluster.wal.durable[3].sequence));

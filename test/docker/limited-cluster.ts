@@ -13,6 +13,8 @@ export interface LimitedOptions {
   readonly mib: number;
   /** The path of the program's entry point. */
   readonly program: string;
+  /** A folder of the host for `--backup-to`. */
+  readonly backups?: string;
 }
 
 async function docker(...args: readonly string[]): Promise<string> {
@@ -44,7 +46,7 @@ export class LimitedCluster {
   }
 
   async start(node: number): Promise<void> {
-    const { mib, program } = this.#options;
+    const { mib, program, backups } = this.#options;
     const peer = (of: number) => `127.0.0.1:${this.#ports[NODES.length + of]}`;
     await docker(
       "run",
@@ -55,12 +57,14 @@ export class LimitedCluster {
       `--memory-swap=${mib}m`,
       `--volume=${this.name(node)}:/data`,
       `--volume=${dirname(program)}:/app:ro`,
+      ...(backups === undefined ? [] : [`--volume=${backups}:/backups`]),
       "node:26-bookworm-slim",
       "node",
       `/app/${basename(program)}`,
       "serve",
       `--name=n${node}`,
       "--data-dir=/data",
+      ...(backups === undefined ? [] : ["--backup-to=/backups"]),
       `--client-listen=${new URL(this.url(node)).host}`,
       `--peer-listen=${peer(node)}`,
       `--initial-cluster=${NODES.map((each) => `n${each}=http://${peer(each)}`).join(",")}`,

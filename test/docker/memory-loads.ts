@@ -48,11 +48,11 @@ export class MemoryLoads {
   }
 
   /** Writes all keys `rounds` times. Half of the clients use gRPC. Refused writes are repeated. */
-  async write(rounds: number, nodes: readonly number[] = NODES): Promise<void> {
+  async write(rounds: number, nodes: readonly number[] = NODES, clients = CLIENTS): Promise<void> {
     let next = 0;
     const runClient = async (client: number) => {
       const url = this.#cluster.url(nodes[client % nodes.length] ?? 0);
-      const rpc = client < CLIENTS / 2 ? rpcClient(url, client) : null;
+      const rpc = client < clients / 2 ? rpcClient(url, client) : null;
       for (let at = next++; at < rounds * this.#batches; at = next++) {
         const keys = times(this.#batchKeys, (key) => `k${at % this.#batches}/${key}`);
         while (!(await (rpc ? this.#putByGrpc(rpc, keys) : this.#putByHttp(url, keys))))
@@ -60,7 +60,7 @@ export class MemoryLoads {
       }
       rpc?.close();
     };
-    await this.#whileRunning(times(CLIENTS, runClient));
+    await this.#whileRunning(times(clients, runClient));
   }
 
   /** Sends three writes of `keys` values from each client. Most are refused. */

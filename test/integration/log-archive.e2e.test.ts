@@ -132,6 +132,25 @@ test("a clean shutdown archives the last writes", async () => {
   expect((await readStore(folder, "latest")).revision).toBe(Number(headers["quorate-revision"]));
 });
 
+test("writes that snapshots have replaced are archived after a crash", async () => {
+  const folder = temporaryFolder();
+  const settings = { "backup-to": folder, "backup-log-every": "1s", "snapshot-bytes": 1_048_576 };
+  await using cluster = await Cluster.start({ size: 1, settings });
+  const member = cluster.member("n1");
+  await eventually(() => readStore(folder, "latest"));
+  await member.stop();
+  // This location stands for one that is down.
+  member.start({ "backup-to": "/dev/null/backups" });
+  await cluster.ready();
+  for (let left = 30; left > 0; left--) await put(member, "large", "x".repeat(500_000));
+  await member.kill();
+  member.start(settings);
+  await cluster.ready();
+  await expect.poll(() => lagOf(member)).toBe(0);
+  for (const revision of [2, 15, 31])
+    expect((await readStore(folder, { revision })).revision).toBe(revision);
+});
+
 test.skipIf(s3Missing ?? ageMissing)(
   "an encrypted log archive in S3 restores random revisions, and the age tool can decrypt it",
   async () => {

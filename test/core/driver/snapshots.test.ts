@@ -156,6 +156,17 @@ function sendAllButLast(file: Uint8Array): number {
   return offset;
 }
 
+test("segments that are retained for the log archive make room for a received snapshot", () => {
+  rig.storage.wal.retainFrom(0);
+  for (const each of entriesOf(1, 5, 1)) writeNow(rig, { entries: [each] });
+  rig.storage.wal.release(asIndex(4));
+  rig.disk.resize(5 * 512);
+  const file = peerSnapshotFile();
+  expect(send(file, 0)()).toEqual({ type: "refused", reason: "no_space" });
+  rig.scheduler.settle();
+  sendAllButLast(file);
+});
+
 test("a node that receives a snapshot supports a takeover only if the chunks stop", () => {
   const grantsAt = (now) => {
     const receive = (body) =>

@@ -329,12 +329,16 @@ export class ArchiveRun {
   /** Once all clocks are right, no time may be refused. */
   async #checkLaterTimes(): Promise<void> {
     const at = new Date(START + this.#events.now + 100);
+    // A short retention could prune that time before it is checked.
+    const { keep } = this.#settings;
+    this.#settings.keep = 100;
     for (let left = 3; left > 0; left--) {
       this.#write();
       await this.#runFor(200);
     }
     await this.#awaitRestorable();
     assert((await this.#checkRestore({ at })) !== null, "a time after the faults is refused");
+    this.#settings.keep = keep;
   }
 
   async #checkPruned(files: readonly string[]): Promise<void> {

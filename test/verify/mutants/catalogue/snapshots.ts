@@ -75,8 +75,8 @@ export const snapshots: readonly Mutation[] = [
     edits: [
       {
         file: wal,
-        from: "oldest.lastIndex > this.released) return;",
-        to: "oldest.lastIndex > this.released + 1) return;",
+        from: "this.segmentsUpTo(this.released);",
+        to: "this.segmentsUpTo(this.released + 1);",
       },
     ],
   },
