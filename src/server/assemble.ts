@@ -37,6 +37,7 @@ import { KvService, type KvServiceDeps } from "../service/kv-service.ts";
 import { serviceLimits } from "../service/limits.ts";
 import type { Headroom } from "../core/storage/headroom.ts";
 import { StorageError } from "../core/storage/storage-error.ts";
+import type { WalOptions } from "../core/storage/wal.ts";
 import { openAuditLog } from "./audit-log.ts";
 import type { Context } from "./context.ts";
 import {
@@ -89,9 +90,7 @@ export async function openNode(
     random,
     snapshots: snapshotLimits(config),
     resultsBytesMax: memoryAllowances().results,
-    segmentBytesMax: segmentBytes(config),
-    isArchived: context.backupTarget !== null && durationMs(config.backupLogEvery) > 0,
-    allowsFiller: () => store.format >= FORMAT_4,
+    ...walOptions(config, store),
     disk,
     runtime: runtimeOf(context),
     transport,
@@ -123,6 +122,14 @@ export async function openNode(
   forwardToRaft(peerEvents, parts);
   updatePeers(parts);
   return { parts, peerEvents };
+}
+
+function walOptions(config: Config, store: KvStore): WalOptions {
+  return {
+    segmentBytesMax: segmentBytes(config),
+    isArchived: config.backupTo !== null && durationMs(config.backupLogEvery) > 0,
+    allowsFiller: () => store.format >= FORMAT_4,
+  };
 }
 
 function listenToRaft(raftEvents: RaftEvents, parts: NodeComponents, context: Context): void {
