@@ -101,7 +101,7 @@ export class Replay {
     const { store } = state;
     const range = await this.#rangeOfGoal(state);
     this.#oldest = describeState(store.revision, this.#timeOf(store));
-    if (store.revision > this.#goal.revision || reachOf(store) >= range.from) return null;
+    if (store.revision > this.#goal.revision || this.#reachOf(store) >= range.from) return null;
     const outcome = await this.#advance(state, range);
     if ((this.#goal.time ?? Infinity) < beginningOf(this.#timeline, store.revision)) return null;
     if (state.mismatch === null) return this.#finish(state, outcome);
@@ -112,6 +112,13 @@ export class Replay {
     store.clear();
     const again = await this.#load(backup);
     return again && this.#finish(again, await this.#advance(again, range));
+  }
+
+  /** State format 7 does not record when its clock begins, but a later backup may. */
+  #reachOf(store: KvStore): number {
+    const next = this.#clocks?.logged.findLast(({ since }) => since === store.clusterTime + 1);
+    const own = store.times.clocks.logged.at(-1);
+    return next !== undefined && next.offset === own?.offset ? next.since : reachOf(store);
   }
 
   /** Returns null if the backup is damaged. */

@@ -57,6 +57,17 @@ test("restoring to a time during an outage excludes the writes after the outage"
   expect([revision, time]).toEqual([9, NOON + 90_000]);
 });
 
+test("a time in an outage excludes a backup in state format 7 from its very end", async () => {
+  const { folder, add, backUp, writePart } = await archive();
+  add(90_000, "command", encodeCommand({ type: "time", unixMs: NOON + 3_600_500 }));
+  add(90_000, "command", encodeCommand(put("a", "after the outage")));
+  await backUp(10, NOON + 3_600_000);
+  add(95_000, "command", encodeCommand({ type: "format", format: 5 }));
+  await backUp(11, NOON + 3_605_000);
+  await writePart(19);
+  expect((await readStore(folder, at(3_600), {})).revision).toBe(9);
+});
+
 test("without the log archive, restoring to a point between two backups is refused", async () => {
   const { backups, parts, revisionAt } = await archive();
   rmSync(dirname(parts[3]), { recursive: true });

@@ -72,6 +72,14 @@ export async function archive({
     return write(name, encodePart(entries.slice(first - 1), store.digest));
   };
   const [backups, labels, parts, digests] = [{}, {}, {}, {}];
+  const backUp = async (revision: number, date: number) => {
+    const { time } = entries.at(-1);
+    const meta = { index: entries.length, term: 1, time, configuration };
+    const bytes = snapshotBytes(meta, store.freeze().chunks());
+    backups[revision] = await write(backupName(cluster, date), bytes);
+    const label = labelName({ ...point(), revision: store.revision, at: date });
+    labels[revision] = await write(`quorate-${cluster}.archive/${label}`, []);
+  };
   add(0, "command", encodeCommand({ type: "format", format: 4 }));
   add(0, "command", encodeCommand({ type: "time", unixMs: NOON }));
   if (generation > 1) add(0, "command", encodeCommand({ type: "bump", revision: 2e9 }));
@@ -81,14 +89,7 @@ export async function archive({
     add(time, "config", encodeConfiguration(configuration));
     add(time, "command", encodeCommand(put("a", `${cluster} ${revision}`)));
     digests[store.revision] = store.digest;
-    if (revision === 2 || revision === 6) {
-      const date = NOON + time + dateOf(revision);
-      const meta = { index: entries.length, term: 1, time, configuration };
-      const bytes = snapshotBytes(meta, store.freeze().chunks());
-      backups[revision] = await write(backupName(cluster, date), bytes);
-      const label = labelName({ ...point(), revision: store.revision, at: date });
-      labels[revision] = await write(`quorate-${cluster}.archive/${label}`, []);
-    }
+    if (revision === 2 || revision === 6) await backUp(revision, NOON + time + dateOf(revision));
     if (revision % 2 === 0) continue;
     parts[revision] = await writePart(first);
     first = entries.length + 1;
@@ -111,6 +112,7 @@ export async function archive({
     labels,
     parts,
     add,
+    backUp,
     writePart,
     beginGeneration,
     warnings,
