@@ -33,6 +33,7 @@ export function placeOf(backup: PlacedBackup, index: number, { labels, parts }: 
   // Two nodes that began a backup in the same second have left two labels.
   const { generation } = labels.findLast((each) => each.at === backup.at && each.index === index) ??
     parts.findLast((each) => each.first <= index + 1 && each.index > index) ??
-    labels.findLast((each) => each.index <= index) ?? { generation: 0 };
+    labels.findLast((each) => each.index <= index) ??
+    parts.findLast((each) => each.index <= index) ?? { generation: 0 };
   return { generation, index };
 }

@@ -1,8 +1,9 @@
 /** Replays of log archives that are intact, damaged, incomplete or encrypted. */
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { armor, Encrypter, generateIdentity, identityToRecipient } from "age-encryption";
 import { describe, expect, test } from "vitest";
+import { sealName } from "../../src/backup/archive-format.ts";
 import { prune } from "../../src/backup/archive-pruning.ts";
 import { encryptedTarget } from "../../src/backup/encryption.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
@@ -128,6 +129,16 @@ test("if a backup is damaged, the restore replays the archive from an older back
   await expect(revisionAt("latest")).rejects.toThrow("use --to 5");
   flip(backups[2], 100);
   await expect(revisionAt("latest")).rejects.toThrow(`${backups[6]} is damaged`);
+});
+
+test("a backup after the last part is the latest state, even if all labels are lost", async () => {
+  const { backups, labels, parts, revisionAt } = await archive();
+  for (const revision of [2, 6]) {
+    const seal = { at: NOON + 10_000 * revision, bytes: statSync(backups[revision]).size };
+    writeFileSync(join(dirname(parts[3]), sealName({ ...seal, recipients: "none" })), "");
+  }
+  for (const file of [labels[2], labels[6], parts[7], parts[9]]) rmSync(file);
+  expect([await revisionAt("latest"), await revisionAt({ revision: 6 })]).toEqual([6, 6]);
 });
 
 test("a backup that the loss of the cluster has interrupted is no gap", async () => {
