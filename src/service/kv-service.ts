@@ -167,10 +167,9 @@ export class KvService {
     this.audit = audit;
     const scheduler = (this.scheduler = deps.scheduler ?? new Scheduler(clock));
     const lag = (this.lag = new LagMonitor({ ...deps, scheduler }));
-    const isBehind = (): boolean => lag.isBehind;
     const sliced = scheduler.clockFor("watches");
     const watchLimits = { graceMs: timeouts.silenceMs, ...limits.watches };
-    this.watches = new WatchHub({ store, clock: sliced, isBehind, limits: watchLimits });
+    this.watches = new WatchHub({ store, clock: sliced, lag, limits: watchLimits });
     leaders.update(node.status());
     this.leaderLoss = new LeaderLoss({ ...deps, scheduler, electionMs: limits.electionMs });
     const readIndexes = readIndexCalls({ ...deps, guard, callTimeoutMs });

@@ -15,7 +15,7 @@ export interface WatchHubDeps {
   readonly store: KvStore;
   readonly clock: Clock;
   /** Whether this node may have missed changes for too long. */
-  isBehind(): boolean;
+  readonly lag: { readonly isBehind: boolean };
   readonly limits?: Partial<WatchLimits> | undefined;
 }
 
@@ -272,7 +272,7 @@ export class WatchHub {
   /** Handles timeouts, progress events and keep-alives, for a bounded number of watchers. */
   #tick(): void {
     const now = this.#deps.clock.now();
-    const isBehind = this.#deps.isBehind();
+    const { isBehind } = this.#deps.lag;
     let count = 0;
     for (const watcher of this.#watchers) {
       if (count === this.#limits.writesPerTurn) return;

@@ -128,7 +128,7 @@ export const watch: readonly Mutation[] = [
     edits: [
       {
         file: "src/core/watch/hub.ts",
-        from: "const isBehind = this.#deps.isBehind();",
+        from: "const { isBehind } = this.#deps.lag;",
         to: "const isBehind = false;",
       },
     ],
