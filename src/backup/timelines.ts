@@ -71,6 +71,11 @@ function split(files: Pick<Timeline, "target" | "cluster" | "listing" | "backups
   const cuts = cutsOf(listing);
   const labeled = files.backups.filter(({ label }) => label !== null);
   // A backup that has lost its label could be from either side of a cut.
+  const hasTwoLogs = listing.parts.some(({ generation }) => generation < (cuts.at(-1) ?? 0));
+  if (hasTwoLogs && labeled.length === 0 && files.backups.length > 1) {
+    const alone = { ...files, listing: { ...listing, parts: [] }, parent: null, isFork: false };
+    return files.backups.map((backup) => ({ ...alone, backups: [backup], all: [] }));
+  }
   const placed = cuts.length > 0 && labeled.length > 0 ? labeled : files.backups;
   const groups = [
     ...Map.groupBy(placed, (each) => cuts.findLast((cut) => cut <= each.generation) ?? 0),

@@ -238,6 +238,19 @@ test("a rollback that has lost its only label is not mixed with the earlier log"
   await expect(valueAt(a.folder, "latest")).rejects.toThrow("use --to 4");
 });
 
+test("the sides of a rollback are not mixed if both have lost their labels", async () => {
+  const a = firstCluster();
+  const next = await a.rollBack(2, { at: 100, record: "fork" });
+  next.write("n3", "n4", "n5");
+  const last = a.backUp();
+  const archived = join(a.folder, "quorate-aa.archive");
+  for (const name of readdirSync(archived).filter((each) => each.endsWith(".label")))
+    rmSync(join(archived, name));
+  await expect(valueAt(last, "latest")).rejects.toThrow("use --to 4");
+  expect(await valueAt(last, { revision: 4 })).toBe("a4");
+  await expect(valueAt(a.folder, "latest")).rejects.toThrow("has 3 timelines");
+});
+
 test("a generation that has lost its start is not taken for a gap", async () => {
   const a = firstCluster();
   const archived = join(a.folder, "quorate-aa.archive");
