@@ -23,7 +23,8 @@ export function adviceFor(facts: NodeFacts, { action, others }: Decision, dataDi
   const path = quote(resolve(dataDir));
   const own = `--name ${facts.id ?? "<its name>"} --data-dir ${path}`;
   const restore =
-    `If you have a recent backup, move ${path} away, and run: ` + `quorate restore <backup> ${own}`;
+    `If you have a recent backup, move ${path} away, and run: ` +
+    `quorate restore <backup> ${own}. For the location of --backup-to, add --to latest`;
   const recover = `quorate recover ${own} --i-accept-data-loss`;
   const members = `The other members${others.length === 0 ? "" : ` (${others.join(", ")})`}`;
   const rebuild = rebuildStep(path, facts.isEtcd);
