@@ -325,6 +325,9 @@ export class Archiver implements BackupHealth {
     const end = view.end?.index ?? Number.POSITIVE_INFINITY;
     await this.#queue.find(end);
     const isDropped = end < (this.continuesFrom ?? 0);
+    // Only a new backup can continue such an archive, and a node without a rank makes none.
+    if ((view.end === null || isDropped) && source.rank() === null)
+      source.wal.retainFrom(this.#queue.lastIndex + 1);
     this.#isGapFinal = isDropped && !this.#isStopping && !(await source.mayPeerContinue(end));
     // The first tick of a stop may run beside a regular one, whose result is then newer.
     if (this.#view === before) this.#setView({ ...view, gap });

@@ -1,5 +1,13 @@
 /** Nodes that archive their log while the network, the target and their ranks fail. */
-import { readdirSync, renameSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { generateIdentity, identityToRecipient } from "age-encryption";
@@ -214,6 +222,17 @@ test("a write that exceeds the queue's memory is archived", async () => {
   const cluster = await start(["n1"], SMALL);
   await cluster.expectRestorable(await cluster.writeArchived(1, LARGE.repeat(300)));
   expect(cluster.backups()).toHaveLength(1);
+});
+
+test("a learner retains no segments for a location that has no archive", async () => {
+  const cluster = await startBehind();
+  cluster.ranks.set("n1", null);
+  rmSync(cluster.folder, { recursive: true });
+  mkdirSync(cluster.folder);
+  expect(cluster.wal.retainedBytes(0)).toBeGreaterThan(0);
+  cluster.restart("n1");
+  cluster.faults.clear();
+  await expect.poll(() => cluster.wal.retainedBytes(0)).toBe(0);
 });
 
 test("a gap that no member can fill is reported, and gets a backup at once", async () => {

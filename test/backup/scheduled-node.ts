@@ -9,6 +9,7 @@ export function startArchiver({ source, target, settings, jobs, lines }): Archiv
   const note = (line: string) => lines.push(line);
   const archiver = new Archiver({
     source: {
+      wal: { retainFrom() {} },
       rank: () => 0,
       voters: () => 1,
       mayPeerContinue: async () => true,
