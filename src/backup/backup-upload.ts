@@ -39,6 +39,8 @@ export async function uploadBackup(upload: Upload): Promise<number> {
       [bytes, takenAt] = [bytes + piece.length, clock.now()];
       yield piece;
     }
+    // Overwrites during the remaining waits must not abort the backup.
+    backup.release();
     // The backup of a diverged node must not appear, because no replay could tell that it is wrong.
     while (!upload.isConfirmed() && clock.now() - takenAt < CONFIRMATION_MS && !signal.aborted)
       await new Promise<void>((resolve) => clock.after(CHECK_MS, resolve));

@@ -31,7 +31,7 @@ export interface Backup extends ReadGuarantee {
   readonly commands: number;
   /** The last log entry in the backup. It is absent if the backup is encoded in another format. */
   readonly position?: SnapshotMeta | undefined;
-  /** The size of the versions replaced since the backup began, which the backup pins in memory. */
+  /** The size of the versions replaced since the backup began, which only the backup keeps. */
   replacedBytes(): number;
   /** Encodes one piece in each slice. Rejects if the backup is released before its end. */
   pieces(): AsyncGenerator<Uint8Array, void>;
@@ -138,11 +138,14 @@ export class Backups {
     const frozen = encode === undefined ? node.freeze() : encodedBy(encode, store.freeze());
     if (frozen === null)
       throw new ServiceError("NOT_READY", "this node has nothing yet to back up");
-    const before = store.replacedBytes;
+    const { replacedBytes, historyBytes } = store;
+    // The versions by which the history has grown would be in memory without the backup too.
+    const keptBytes = (): number =>
+      store.replacedBytes - replacedBytes - Math.max(0, store.historyBytes - historyBytes);
     let isOpen = true;
     return {
       ...how,
-      replacedBytes: () => store.replacedBytes - before,
+      replacedBytes: () => (isOpen ? keptBytes() : 0),
       revision: store.revision,
       commands: store.commands,
       position: frozen.meta,
