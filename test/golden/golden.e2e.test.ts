@@ -88,7 +88,9 @@ describe.each(versions)("the data directories written by %s", (version) => {
     const files = readdirSync(folder);
     expect(files.some((file) => file.endsWith(".snap"))).toBe(true);
     expect(
-      files.filter((file) => !/^((identity|peers)\.json|joining\.txt|.*\.(log|snap))$/.test(file)),
+      files.filter(
+        (file) => !/^((identity|peers)\.json|joining\.txt|.*\.(log|snap|mark))$/.test(file),
+      ),
     ).toEqual([]);
     const sizes = files.map((file) => statSync(join(folder, file)).size);
     expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(DIRECTORY_BYTES_MAX);
