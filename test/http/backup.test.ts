@@ -103,6 +103,8 @@ describe("a backup", () => {
     const socket = await stalledDownload();
     await eventually(() => expect(views.open).toBe(1));
     for (let round = 0; round < 26; round++) await putLarge(0);
+    const body = { revision: site.gate.service.revision };
+    await site.send("/v1/admin/compact", { method: "POST", body });
     await eventually(() => expect(views.open).toBe(0));
     socket.destroy();
   });
