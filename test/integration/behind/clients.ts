@@ -148,8 +148,8 @@ export const CLIENTS_OF_ONE = {
 
 const endpointsOf = ({ victim, others }) => [victim, ...others].map(({ url }) => url);
 
-function connect(cluster) {
-  const client = new QuorateClient({ endpoints: endpointsOf(cluster), timeoutMs: 10_000 });
+function connect(cluster, timeoutMs = 60_000) {
+  const client = new QuorateClient({ endpoints: endpointsOf(cluster), timeoutMs });
   cluster.defer(() => client.close());
   return client;
 }
@@ -177,7 +177,8 @@ export const CLIENTS_OF_ALL = {
   async "the client's lock"(cluster) {
     const { prefix, change } = await heldLock(cluster, "client");
     let outcome = null;
-    connect(cluster)
+    // Each request of a waiter can take the whole timeout, and is then retried.
+    connect(cluster, 10_000)
       .lock("client", { waitMs: HOUR_MS })
       .then(
         () => (outcome = CHANGE),
@@ -198,7 +199,7 @@ export const CLIENTS_OF_ALL = {
   async "quorate watch"(cluster) {
     const { revision, change } = await keyToChange(cluster, "cli");
     const flags = [`--since=${revision - 1}`, `--endpoints=${endpointsOf(cluster).join()}`];
-    const command = new CliProcess(["watch", "cli", ...flags]);
+    const command = new CliProcess(["watch", "cli", "--timeout=60s", ...flags]);
     cluster.defer(() => command.kill());
     await command.printed("before");
     const outcome = () => outcomeOfValues(command.stdout.match(/before|between|after/g));

@@ -46,6 +46,11 @@ function dropIncoming({ victim, others }) {
   }
 }
 
+function dropEntries({ node }) {
+  const receive = node.receive.bind(node);
+  node.receive = (messages) => receive(messages.filter(({ entries }) => !entries?.length));
+}
+
 function heal({ all }) {
   for (const { proxy } of all) proxy.heal();
 }
@@ -106,6 +111,8 @@ export const FAULTS_OF_ONE = {
         const { lastIndex } = victim.node.status();
         return others.every(({ node }) => node.status().firstIndex > lastIndex + 20);
       });
+      // Entries that still wait in an outbox could make the snapshot unnecessary.
+      dropEntries(victim);
       heal(cluster);
       await until("the leader offers a snapshot", () => isOffered);
     },
@@ -114,9 +121,8 @@ export const FAULTS_OF_ONE = {
   "a recovery": {
     async inject(cluster) {
       const { victim } = cluster;
-      const receive = victim.node.receive.bind(victim.node);
       // The recovery lasts while the entries do not arrive.
-      victim.node.receive = (messages) => receive(messages.filter(({ type }) => type !== "append"));
+      dropEntries(victim);
       victim.node.enqueue({ type: "rolledBack" });
       await until("the member is recovering", () => victim.node.status().isRecovering);
     },

@@ -9,11 +9,20 @@ import { CHANGE, CLIENTS_OF_ALL, CLIENTS_OF_ONE, etcdWatch, RETRYABLE } from "./
 import { FAULTS_OF_ALL, FAULTS_OF_ONE } from "./faults.ts";
 import { interceptWrites, startServers } from "./servers.ts";
 
-/** A long poll ends by itself after a minute. */
-const SILENCE_MAX_MS = 45_000;
+/** Only a failing row waits this long. A long poll that ends with 304 also fails its row. */
+const SILENCE_MAX_MS = 90_000;
 
 vi.setConfig({ maxConcurrency: 6 });
 beforeAll(interceptWrites);
+
+let lastStart = Promise.resolve();
+
+/** Clusters start one at a time, because each start delays the event loop that all share. */
+function startInTurn(...args) {
+  const started = lastStart.then(() => startServers(...args));
+  lastStart = started.catch(() => {});
+  return started;
+}
 
 async function openClients(cluster) {
   const clients = {};
@@ -39,7 +48,7 @@ async function expectOutcomes(expect, clients, isAllowed) {
 
 describe.concurrent("the clients of a member", () => {
   test.for(Object.keys(FAULTS_OF_ALL))("keep waiting while %s", async (fault, context) => {
-    const cluster = await startServers("follower", {}, context.onTestFinished);
+    const cluster = await startInTurn("follower", {}, context.onTestFinished);
     const clients = await openClients(cluster);
     await FAULTS_OF_ALL[fault](cluster);
     await expectOutcomes(context.expect, clients, (_name, outcome) => outcome === CHANGE);
@@ -50,7 +59,7 @@ describe.concurrent("the clients of a member", () => {
   );
   test.for(rows)("are not left waiting by a %s with %s", async ([role, fault], context) => {
     const { settings, inject } = FAULTS_OF_ONE[fault];
-    const cluster = await startServers(role, settings, context.onTestFinished);
+    const cluster = await startInTurn(role, settings, context.onTestFinished);
     const plainWatch = await etcdWatch(cluster, "plain", {});
     const clients = await openClients(cluster);
     await inject(cluster);
