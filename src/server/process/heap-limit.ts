@@ -5,6 +5,7 @@
  * re-executes itself with `execve`, which keeps its pid, arguments and standard streams. This file
  * imports little, because everything loaded before the `execve` is loaded twice.
  */
+import { accessSync, constants } from "node:fs";
 import { totalmem } from "node:os";
 import { basename } from "node:path";
 import { getHeapStatistics } from "node:v8";
@@ -17,6 +18,11 @@ const COMMANDS = new Set(["serve", "etcd", "restore", "recover", "inspect", "etc
 const HEAP_OPTION = /--max[-_](old[-_]space|heap)[-_]size/;
 /** An attached debugger and inherited file descriptors would not survive `execve`. */
 const NOT_INHERITED = /--inspect|\/dev\/fd\/|\/proc\/self\/fd\//;
+/**
+ * The last arguments of a re-executed process. A variable would not do, because the loader or a
+ * preloaded module can remove it. Empty arguments do not change what `ps` and `pgrep` show.
+ */
+const REEXEC_MARKER = ["", ""];
 /**
  * Makes glibc allocate each slab of values with mmap, so that freed slabs return to the operating
  * system. By default, glibc soon moves such allocations to its heap, which keeps freed memory. The
@@ -78,16 +84,16 @@ export function readMemoryLimit(read = readSystemFile): number {
   return limits.length > 0 ? Math.min(...limits) : getHeapStatistics().heap_size_limit;
 }
 
-/** Finds the subcommand, skipping `--output`, the only global option that these commands take. */
-function commandIn(args: readonly string[]): string | undefined {
-  return args.find((arg) => !/^(-o.*|--output(=.*)?|table|json|raw)$/.test(arg));
+/** Skips `--output`, the only global option that these commands take. */
+function buildsState({ names, args }: Pick<LaunchContext, "names" | "args">): boolean {
+  const command = args.find((arg) => !/^(-o.*|--output(=.*)?|table|json|raw)$/.test(arg));
+  return COMMANDS.has(command ?? "") || names.some((name) => /^etcd(\.js)?$/.test(basename(name)));
 }
 
 /** Returns the environment for the new process, or null if no `execve` is needed or safe. */
 export function reexecEnvironment(launch: LaunchContext): LaunchContext["env"] | null {
-  const { names, args, execArgv, env } = launch;
-  const isNamedEtcd = names.some((name) => /^etcd(\.js)?$/.test(basename(name)));
-  if (!isNamedEtcd && !COMMANDS.has(commandIn(args) ?? "")) return null;
+  const { args, execArgv, env } = launch;
+  if (!buildsState(launch)) return null;
   const texts = [...args, ...execArgv, ...Object.values(env)];
   if (texts.some((text) => NOT_INHERITED.test(text ?? ""))) return null;
   const defaults = { ...THREAD_POOL, ...allocatorSettings(launch.machineBytes) };
@@ -108,26 +114,28 @@ function withFittingHeap({ execArgv, env, machineBytes }: LaunchContext): Launch
 }
 
 /**
- * Re-executes this process if that is needed. Call it before anything is read or opened. If
- * `execve` is unavailable, the process continues, with a default quota that fits its heap.
+ * Re-executes this process at most once. Call it before anything is read or opened. If a setting
+ * cannot be applied, the process continues without it, and its default quota fits its heap.
  */
 export function ensureHeapLimit(beforeExec: () => void): void {
   // Windows has no `execve`, and an IPC channel to the parent would be closed.
   if (process.execve === undefined || process.send !== undefined) return;
   const { argv0, execArgv, execPath } = process;
   const [, script = "", ...args] = process.argv;
-  const env = reexecEnvironment({
-    names: [argv0, script],
-    args,
-    execArgv,
-    env: process.env,
-    machineBytes: machineMemoryBytes(),
-  });
+  const launch = { names: [argv0, script], args, execArgv, env: process.env };
+  const isMarked = REEXEC_MARKER.every((arg, at) => args.at(at - REEXEC_MARKER.length) === arg);
+  if (isMarked && buildsState(launch)) {
+    process.argv.length -= REEXEC_MARKER.length;
+    return;
+  }
+  const env = reexecEnvironment({ ...launch, machineBytes: machineMemoryBytes() });
   if (env === null) return;
-  const isExecutable = process.getBuiltinModule("node:sea").isSea();
+  const program = process.getBuiltinModule("node:sea").isSea() ? [] : [...execArgv, script];
   beforeExec();
   try {
-    process.execve(execPath, [argv0, ...(isExecutable ? [] : [...execArgv, script]), ...args], env);
+    // Node.js 22 aborts if `execve` fails, as it does after an upgrade has removed the file.
+    accessSync(execPath, constants.X_OK);
+    process.execve(execPath, [argv0, ...program, ...args, ...REEXEC_MARKER], env);
   } catch {
     // The platform or the permission model of Node.js forbids it.
   }

@@ -1,5 +1,5 @@
 /** A real process sizes its default quota from the machine's memory, and keeps its pid. */
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -46,3 +46,21 @@ test.each([
     expect(await errors).toEqual([]);
   },
 );
+
+test.each([
+  ["no variable", /^$/],
+  ["the allocator's variables, as after setcap", /^MALLOC_/],
+  ["NODE_OPTIONS", /^NODE_OPTIONS$/],
+  ["all variables", /./],
+])("a process that loses %s re-executes itself once", (_what, lost) => {
+  const preload = `for (const name in process.env) if (${lost}.test(name)) delete process.env[name];
+    process.getBuiltinModule("fs").writeSync(2, "started ");`;
+  const { status, stdout, stderr } = spawnSync(
+    process.execPath,
+    [`--import=data:text/javascript,${encodeURIComponent(preload)}`, PROGRAM, "etcd", "--version"],
+    // A loop ends when its output exceeds the buffer.
+    { env: { ...cleanEnv(), NODE_OPTIONS: "" }, encoding: "utf8", maxBuffer: 256 },
+  );
+  expect({ status, stderr }).toEqual({ status: 0, stderr: "started started " });
+  expect(stdout).toContain("etcd Version");
+});
