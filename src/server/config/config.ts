@@ -317,15 +317,17 @@ function checkPorts(config: Config): void {
   }
 }
 
+export function unlistedNode(name: string, listed: Iterable<string>): ConfigError {
+  const names = [...listed].join(", ");
+  return new ConfigError(`--initial-cluster lists ${names}, but not this node: add ${name}=<url>`);
+}
+
 function checkFounders(
   { name, peerUrl }: Pick<Config, "name" | "peerUrl">,
   initialCluster: ReadonlyMap<NodeId, string>,
 ): void {
   const listed = initialCluster.get(name);
-  if (listed === undefined) {
-    const names = [...initialCluster.keys()].join(", ");
-    throw new ConfigError(`--initial-cluster lists ${names}, but not this node: add ${name}=<url>`);
-  }
+  if (listed === undefined) throw unlistedNode(name, initialCluster.keys());
   if (listed !== peerUrl) {
     throw new ConfigError(
       `--peer-url is ${peerUrl}, but --initial-cluster says ${name}=${listed}: make them equal`,

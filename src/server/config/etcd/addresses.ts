@@ -4,7 +4,7 @@ import { unlessRefused } from "../../../lib/system.nodejs.ts";
 import { nodeIdFromPeerUrl, nodeIdFromName } from "../../../service/cluster/member-names.ts";
 import { normalizeOrigin } from "../../../lib/url.nodejs.ts";
 import { parseList } from "../../../lib/parse.ts";
-import { ConfigError, type RawSetting, invalidValue } from "../config.ts";
+import { ConfigError, type RawSetting, invalidValue, unlistedNode } from "../config.ts";
 import type { Translation } from "./translation.ts";
 
 const CLIENT_URL = "http://localhost:2379";
@@ -88,7 +88,8 @@ function advertisedToClients(to: Translation, listen: readonly string[]): readon
 }
 
 function translateMembers(to: Translation, listen: readonly string[]): void {
-  const id = nodeIdFromName(to.get("name")?.text ?? "default");
+  const name = to.get("name")?.text ?? "default";
+  const id = nodeIdFromName(name);
   const given = urlsOf(to.get("initial-advertise-peer-urls"));
   const members = membersOf(to.get("initial-cluster"));
   const isJoining = to.choice("initial-cluster-state", ["new", "existing"]) === "existing";
@@ -108,7 +109,7 @@ function translateMembers(to: Translation, listen: readonly string[]): void {
   const agrees = listed?.every((url) => advertised.some((own) => mayBeSame(own, url))) === true;
   if (listed !== undefined && !agrees && to.isFirstStart) {
     throw new ConfigError(
-      `--initial-cluster has ${id}=${listed.join()}, but --initial-advertise-peer-urls is ` +
+      `--initial-cluster has ${name}=${listed.join()}, but --initial-advertise-peer-urls is ` +
         `${advertised.join()}: make them equal`,
     );
   }
@@ -117,6 +118,11 @@ function translateMembers(to: Translation, listen: readonly string[]): void {
   // As in etcd, the list may be out of date once the member has data.
   const isOutdated = !to.isFirstStart && (!agrees || to.isOn("force-new-cluster"));
   if (members === null || isOutdated) return;
+  if (listed === undefined) {
+    // Show the names as they were written, because their node ids can differ.
+    const names = to.get("initial-cluster")?.text.match(/[^,=]+(?==)/g);
+    throw unlistedNode(name, new Set(names));
+  }
   const cluster = [...members].map(([member, [url]]) => `${member}=${url}`);
   to.set("initialCluster", cluster.join(), "initial-cluster");
 }

@@ -159,6 +159,14 @@ test.each([
   ["--listen-peer-urls=http://localhost:2379", "--listen-client-urls and --listen-peer-urls both"],
   ["--election-timeout=400", "use at least 5 times --heartbeat-interval"],
   ["--initial-cluster=a=http://x:1", "lists a, but not this node"],
+  [
+    "--name=köln --initial-cluster=東京=http://x:1",
+    "lists 東京, but not this node: add köln=<url>",
+  ],
+  [
+    "--name=köln --initial-cluster=köln=http://x:1 --initial-advertise-peer-urls=http://x:2",
+    "has köln=http://x:1",
+  ],
   ["--initial-cluster-state=existing", "needs the members in --initial-cluster"],
   [
     "--initial-cluster=default=http://x:1 --initial-advertise-peer-urls=http://x:2",
