@@ -8,15 +8,16 @@ const MIB = 1024 * 1024;
 const GROUPS: Readonly<Record<string, RegExp>> = {
   "Node and addresses": /^(name|data-dir|(client|peer|metrics)-(listen|url))$/,
   "Cluster membership": /^(initial-cluster|join|max-learners|strict-reconfig-check)/,
-  "Backups and restores": /^(backup-|restore-|ignore-backups)/,
+  "Backups and restores": /^(backup-(?!memory)|restore-|ignore-backups)/,
   "Storage and history": /^(snapshot-|(disk-)?quota-bytes|history-|auto-compaction)/,
-  "Limits for clients": /^(value-bytes|max-txn-ops|client-(requests|watches))$/,
+  "Limits for clients": /^(value-bytes|max-txn-ops|client-(connections|requests|watches))$/,
+  Memory: /-memory-bytes$/,
   Timing: /^(heartbeat-ms|election-ms|lease-drift|watch-progress-ms|stop-timeout)$/,
   "TLS for clients": /^((cert|key|trusted-ca)-file$|client-(cert|crl)-|auto-tls$)/,
   "TLS between nodes": /^peer-(?!listen|url)/,
   "TLS on both ports": /^(auto-tls-days|tls-|cipher-suites|allow-plain|insecure)/,
   "Access control": /^(allow-(host|origin)|auth-|root-password)/,
-  Logging: /^(log-|audit-|status-seconds)/,
+  Logging: /^(log-(?!memory)|audit-|status-seconds)/,
 };
 
 /** Throws unless the flag is in exactly one group. */

@@ -70,6 +70,8 @@ export interface ClientServerOptions {
   /** Provides the service to routes. Requests fail with NOT_READY until the node has started. */
   readonly gate: Gate;
   readonly limits: ClientServerLimits;
+  /** Called for a connection beyond the limit. Returns the message for its client. */
+  readonly explainRefusal: (why: string, address: string) => string;
   /** The size limit of a value. */
   readonly valueBytesMax?: number;
   readonly requests: RequestLayer;
@@ -141,11 +143,11 @@ export function createClientServer(options: ClientServerOptions): ClientServer {
 
 function listenerOf(
   app: FastifyInstance,
-  { gate, grpc, limits, requests }: ClientServerOptions,
+  { gate, grpc, limits, requests, explainRefusal }: ClientServerOptions,
   renderError: ErrorRenderer,
 ): Listener {
-  const refusal = (why: string) =>
-    rawErrorResponse(new ServiceError("OVERLOADED", why), renderError);
+  const refusal = (why: string, address: string) =>
+    rawErrorResponse(new ServiceError("OVERLOADED", explainRefusal(why, address)), renderError);
   return new Listener({
     app,
     http2: {

@@ -16,7 +16,7 @@ import {
   serviceSettings,
   snapshotLimits,
 } from "./config/sizing.ts";
-import { memoryAllowances } from "./config/memory.ts";
+import { memoryLimits } from "./config/memory.ts";
 import { durationMs } from "./config/values.ts";
 import type { Quota } from "../core/kv/commands/command.ts";
 import { FORMAT, FORMAT_4 } from "../core/kv/format.ts";
@@ -89,7 +89,7 @@ export async function openNode(
     raft: { ...raftOptions(config, self.bootstrap), hasWatchers, pauseMs: followCpuLimit(jobs) },
     random,
     snapshots: snapshotLimits(config),
-    resultsBytesMax: memoryAllowances().results,
+    resultsBytesMax: memoryLimits(config).results,
     ...walOptions(config, store),
     disk,
     runtime: runtimeOf(context),
@@ -225,7 +225,7 @@ function serviceOptions(
     limits: serviceLimits(
       config.electionMs,
       serviceSettings(config),
-      memoryAllowances().pendingWrites,
+      memoryLimits(config).pendingWrites,
     ),
     clientUrlOf: (id) => (id === name ? config.clientUrl : clientUrlOf(id)),
     peerUrlOf: (id) => (id === name ? self.peerUrl : (peers.get(id)?.url ?? null)),

@@ -8,7 +8,7 @@ import { nextSlice } from "../net/request/slices.ts";
 import type { Context } from "./context.ts";
 import type { NodeId } from "../core/raft/types.ts";
 import type { Config } from "./config/config.ts";
-import { memoryAllowances } from "./config/memory.ts";
+import { memoryLimits } from "./config/memory.ts";
 import { durationMs } from "./config/values.ts";
 import type { NodeComponents } from "./components.ts";
 import { readOrigin } from "./bootstrap/origin-file.ts";
@@ -82,6 +82,6 @@ function backupSettingsOf(config: Config): BackupSettings {
     partMs: durationMs(config.backupLogEvery),
     keep: config.backupKeep,
     ignored: config.ignoreBackups,
-    queueBytesMax: memoryAllowances().backup,
+    queueBytesMax: memoryLimits(config).backup,
   };
 }

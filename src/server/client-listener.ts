@@ -10,11 +10,13 @@ import type { AccessRules } from "../http/access.ts";
 import { noRoute } from "../http/errors.ts";
 import { clientServerLimits } from "../http/limits.ts";
 import type { NodeInfo } from "../http/routes/status.ts";
-import { type ClientServer, createClientServer } from "../http/server.ts";
+import { type ClientServer, type ClientServerOptions, createClientServer } from "../http/server.ts";
 import type { Listener } from "../net/listener/listener.ts";
 import type { TlsOptions } from "../net/listener/tls.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Config } from "./config/config.ts";
+import { withFlagsOf } from "./config/etcd/translate.ts";
+import { memoryLimits } from "./config/memory.ts";
 import { formatAddress, asAddress, isLoopback } from "./config/values.ts";
 import { profileOf } from "./bootstrap/local-identity.ts";
 import type { Monitoring } from "./monitoring/monitoring.ts";
@@ -93,7 +95,8 @@ export class ClientListener {
   }
 
   /** Throws OperatorError if an address cannot be used. */
-  async listen({ clientListen, metricsListen }: Config, tls: TlsOptions | null): Promise<void> {
+  async listen(config: Config, tls: TlsOptions | null): Promise<void> {
+    const { clientListen, metricsListen } = config;
     await listen(this.#http.listener, attachTlsOptions(clientListen, tls), "--client-listen");
     if (metricsListen.length === 0) return;
     this.#metrics = metricsListener((...exchange) => this.#http.app.routing(...exchange));
@@ -165,6 +168,7 @@ function httpServer(
     statsOf: addHttpMetrics(monitoring.metrics),
     grpc: { grpcOf: (socket) => grpc.accept(socket), onRefused: logRefusal },
     limits: { ...clientServerLimits, connectionsMax },
+    explainRefusal: refusalExplainer(config, connectionsMax, log),
     access: accessRules(config),
   });
   server.app.server.prependListener("request", () => requests.scheduler.onWork("a client request"));
@@ -174,6 +178,24 @@ function httpServer(
     });
   }
   return server;
+}
+
+/** Tells the client and the log how to raise the connection limit. */
+function refusalExplainer(
+  config: Config,
+  max: number,
+  log: Log,
+): ClientServerOptions["explainRefusal"] {
+  const setting = withFlagsOf(config, "--client-connections");
+  const remedy =
+    max < memoryLimits(config).clientConnections
+      ? `raise the node's limit of open files, which reduces ${setting} to ${max}`
+      : `raise the node's ${setting} above ${max}`;
+  const warn = throttled((line: string) => log.warn(line));
+  return (why, address) => {
+    warn(`refused: a client at ${address}: ${why}: ${remedy}`);
+    return `${why}: ${remedy}`;
+  };
 }
 
 function accessRules({

@@ -4,10 +4,9 @@ import { checkNodeInternals } from "../net/listener/nodejs-internals.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import { backupWarnings } from "../backup/warnings.ts";
 import type { Config } from "./config/config.ts";
-import { maxClientConnections, memoryAllowances } from "./config/memory.ts";
+import { withFlagsOf } from "./config/etcd/translate.ts";
+import { memoryAllowances, memoryLimits, raisedLimitsWarning } from "./config/memory.ts";
 import { largeQuotaWarning, smallMemoryWarning } from "./config/sizing.ts";
-import { portsWithTls } from "./config/tls-settings.ts";
-import { clientServerLimits } from "../http/limits.ts";
 import { WorkProfiler } from "./process/work-profiler.ts";
 import { clampToFdLimit, fdLimitWarning, openFileLimit } from "./process/descriptors.ts";
 import { cpuTimeMs } from "./process/event-loop-monitor.ts";
@@ -58,19 +57,17 @@ export async function createContext(options: StartOptions): Promise<Context> {
   const backupTarget = await openBackupTarget(config, lookup);
   const signedTokens = await openSignedTokens(config.authToken);
   const files = openFileLimit();
-  const hasTls = portsWithTls(config).clients;
-  const wanted = {
-    clients: Math.min(clientServerLimits.connectionsMax, maxClientConnections(hasTls)),
-    peers: PEER_CONNECTIONS_MAX,
-  };
+  const limits = memoryLimits(config);
+  const wanted = { clients: limits.clientConnections, peers: PEER_CONNECTIONS_MAX };
   const warnings = [
     loopbackListenerWarning(config),
     ...backupWarnings(config.backupTo, config.backupRecipient),
     fdLimitWarning(wanted, files),
     smallMemoryWarning(),
     largeQuotaWarning(config),
+    raisedLimitsWarning(config),
   ];
-  for (const warning of warnings) if (warning !== null) log.warn(warning);
+  for (const warning of warnings) if (warning !== null) log.warn(withFlagsOf(config, warning));
   const monitoring = new Monitoring({ config, log, security, filesMax: files }, turns);
   return {
     ...options,
@@ -80,7 +77,7 @@ export async function createContext(options: StartOptions): Promise<Context> {
     connections: clampToFdLimit(wanted, files),
     turns,
     monitoring,
-    requests: createRequestLayer({ log, turns, free }, monitoring.metrics),
+    requests: createRequestLayer({ log, turns, free }, monitoring.metrics, limits.requests),
     jobs,
   };
 }

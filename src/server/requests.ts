@@ -7,7 +7,6 @@ import type { WorkProfiler } from "./process/work-profiler.ts";
 import { RequestLayer } from "../net/request/scope.ts";
 import type { FreeMemory } from "./process/free-memory.ts";
 import { failStop } from "./process/lifetime.ts";
-import { memoryAllowances } from "./config/memory.ts";
 import type { Log } from "./process/log.ts";
 import { counter, gauge, type Metrics, type MetricTable } from "./metrics/registry.ts";
 import { throttled } from "./process/throttle.ts";
@@ -38,8 +37,8 @@ export function createGuard(log: Log, report: GuardDeps["report"]): Guard {
 export function createRequestLayer(
   { log, turns, free }: { log: Log; turns: WorkProfiler; free: FreeMemory },
   metrics: Metrics,
+  bytesMax: number,
 ): RequestLayer {
-  const bytesMax = memoryAllowances().requests;
   const guard = createGuard(log, (error, what) => requests.report(error, what));
   const requests: RequestLayer = new RequestLayer({
     scheduler: new Scheduler(nodeClock, (what) => turns.begin(what), guard),

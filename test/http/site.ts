@@ -78,6 +78,7 @@ export class Site {
         return new RequestStats();
       },
       gate: this.gate,
+      explainRefusal: (why) => why,
       limits: { ...clientServerLimits, ...limits },
       requests: this.requests,
       grpc: { grpcOf: (socket) => this.grpc.accept(socket), onRefused() {} },

@@ -22,7 +22,11 @@ const EVERYTHING = {
   extraVolumes: [{ name: "ca", configMap: { name: "ca" } }],
   extraVolumeMounts: [{ name: "ca", mountPath: "/ca" }],
   serviceMonitor: { enabled: true, labels: { release: "prometheus" } },
-  settings: { "quota-bytes": 100_000_000, "allow-host": "kv.example.org" },
+  settings: {
+    "quota-bytes": 100_000_000,
+    "client-connections": 12_288,
+    "allow-host": "kv.example.org",
+  },
 };
 
 function helm(args, values = {}) {
@@ -150,6 +154,7 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
     expect(config).toMatchObject({
       rootPassword: EVERYTHING.auth.rootPassword,
       quotaBytes: 100_000_000,
+      clientConnections: 12_288,
       backupKeep: 7,
       restoreFrom: "s3://bucket/kv",
       restoreTo: { revision: 6_270_000_000_001 },

@@ -25,7 +25,7 @@ persistence:
   storageClass: ""
 
 # The quota for data is about a quarter of the memory limit, which must be 256Mi or more.
-# It also limits the connections: see "Sizing" in docs/CONFIGURATION.md.
+# It also decides the default of settings.client-connections: see "Sizing" in docs/CONFIGURATION.md.
 resources:
   requests: { cpu: 250m, memory: 512Mi }
   limits: { memory: 1Gi }
@@ -77,7 +77,7 @@ serviceMonitor:
   interval: 30s
   labels: {}
 
-# Further settings of `quorate serve`, such as { quota-bytes: 512MiB, log-level: debug }.
+# Further settings of `quorate serve`, such as { quota-bytes: 512MiB, client-connections: 12288 }.
 # Give stop-timeout as a number of seconds, which extends the grace period of the pods.
 settings: {}
 

@@ -5,8 +5,11 @@ import { FairShares } from "../../lib/fair-shares.ts";
 import { Client } from "./client.ts";
 
 export interface ConnectionLimit {
-  /** Counts the connection until it closes. Returns false, and closes it, if there is no room. */
-  admit(socket: Socket, expects: "plain" | "tls"): boolean;
+  /**
+   * Counts the connection until it closes. If there is no room, it destroys the connection, or
+   * returns the response with which the caller must end it.
+   */
+  admit(socket: Socket): string | null;
 }
 
 /** How long a refused connection stays open, so that the client can read the response. */
@@ -19,33 +22,37 @@ export function maxRefusedConnections(connectionsMax: number): number {
 
 /**
  * Refuses connections beyond `max` or beyond their address's share. They receive `refusal` before
- * any request is read, unless they expect TLS and could not read it.
+ * any request is read.
  */
-export function clientLimit(max: number, refusal: (why: string) => string): ConnectionLimit {
+export function clientLimit(
+  max: number,
+  refusal: (why: string, address: string) => string,
+): ConnectionLimit {
   const shares = new FairShares(max);
   let refused = 0;
-  const refuse = (socket: Socket) => {
+  const closeSoon = (socket: Socket): void => {
     const timer = setTimeout(() => socket.destroy(), REFUSED_MS);
     refused += 1;
     socket.once("close", () => {
       refused -= 1;
       clearTimeout(timer);
     });
-    const who = shares.taken >= max ? "this node" : "this address";
-    // With unread input, closing would reset the connection, and the response could be lost.
-    socket.end(refusal(`${who} has reached its connection limit`)).resume();
   };
   return {
-    admit(socket, expects) {
+    admit(socket) {
       const { address } = Client.of(socket);
       if (shares.hasRoom(address)) {
         shares.take(address);
         socket.once("close", () => shares.release(address));
-        return true;
+        return null;
       }
-      if (expects === "tls" || refused >= maxRefusedConnections(max)) socket.destroy();
-      else refuse(socket);
-      return false;
+      if (refused >= maxRefusedConnections(max)) {
+        socket.destroy();
+        return null;
+      }
+      closeSoon(socket);
+      const who = shares.taken >= max ? "this node" : "this address";
+      return refusal(`${who} has reached its connection limit`, address);
     },
   };
 }
@@ -66,7 +73,7 @@ export function peerLimit(max: number): ConnectionLimit & { trust: (socket: Sock
         untrusted.delete(socket);
       });
       if (count > max) untrusted.values().next().value?.destroy();
-      return !socket.destroyed;
+      return null;
     },
     trust: (socket) => void untrusted.delete(tlsConnectionOf(socket)?.tcp ?? socket),
   };

@@ -60,13 +60,15 @@ export class Listener {
   /** Connections whose protocol is not yet known, with their timeout timers. */
   readonly #pending = new TransientMap<Socket, NodeJS.Timeout>();
   readonly #handshakes: { readonly tcp: Socket; readonly start: (tcp: Socket) => void }[] = [];
+  /** The responses for connections beyond the limit. */
+  readonly #refusals = new WeakMap<Socket, string>();
   #acceptCount = 0;
 
   constructor(options: ListenerOptions) {
     const { http2, scheduler = new Scheduler(nodeClock) } = options;
     // Each stream counts as a connection, so the same limits apply to HTTP/1 and HTTP/2.
     const serveHttp1 = (socket: Socket) => {
-      if (this.#admit(socket, "plain")) this.#handOff(socket, socket, null);
+      this.#admit(socket, () => this.#handOff(socket, socket, null));
     };
     this.#options = options;
     this.#scheduler = scheduler;
@@ -79,12 +81,16 @@ export class Listener {
     return this.#open.size;
   }
 
+  /** The bound addresses and socket paths, in the order in which they were added. */
+  get addresses(): readonly (AddressInfo | string)[] {
+    return this.#servers.flatMap((server) => server.address() ?? []);
+  }
+
   /** Adds an address. Resolves with its port, or 0 for a Unix socket. */
   async listen(binding: Binding, tls: TlsOptions | null = null): Promise<number> {
     const { app } = this.#options;
     await app.ready();
     const next = tls === null ? (tcp: Socket) => this.#detect(tcp, tcp) : this.#secure(tls);
-    const expects = tls === null ? "plain" : "tls";
     const server = createServer(
       {
         allowHalfOpen: true,
@@ -95,7 +101,7 @@ export class Listener {
       (tcp) => {
         this.#acceptCount += 1;
         this.#scheduler.onArrival();
-        this.#guarded(tcp, () => this.#admit(tcp, expects) && next(tcp));
+        this.#guarded(tcp, () => this.#admit(tcp, next));
       },
     );
     await once(server.listen({ ...binding, backlog: BACKLOG }), "listening");
@@ -140,21 +146,25 @@ export class Listener {
     this.#http2?.shutDown();
   }
 
-  #admit(tcp: Socket, expects: "plain" | "tls"): boolean {
+  /** A refused connection also takes the `next` step, because its response may need TLS. */
+  #admit(tcp: Socket, next: (tcp: Socket) => void): void {
     this.#open.add(tcp);
     tcp.on("error", () => tcp.destroy());
     tcp.once("close", () => {
       this.#open.delete(tcp);
       this.#clearTimeout(tcp);
     });
-    return this.#options.limit.admit(tcp, expects);
+    const refusal = this.#options.limit.admit(tcp);
+    if (refusal !== null) this.#refusals.set(tcp, refusal);
+    if (!tcp.destroyed) next(tcp);
   }
 
   /** Returns the TLS step for the connections of an address. */
   #secure(tls: TlsOptions): (tcp: Socket) => void {
     const { firstByteTimeoutMs } = this.#options;
     // Prefer h2: a proxy that offers both protocols may forward gRPC, which needs HTTP/2.
-    const protocols = this.#http2 === null ? ["http/1.1"] : ["h2", "http/1.1"];
+    const protocols = (tcp: Socket): string[] =>
+      this.#allowsHttp2(tcp) ? ["h2", "http/1.1"] : ["http/1.1"];
     const start = createTlsAcceptor(tls, protocols, (socket, tcp) => {
       socket.on("error", () => socket.destroy());
       if (socket.alpnProtocol === "h2") this.#handOff(socket, tcp, this.#http2);
@@ -186,8 +196,13 @@ export class Listener {
     if (next?.tcp.destroyed === false) next.start(next.tcp);
   };
 
+  /** After an HTTP/2 handshake, a refused gRPC client would reconnect without a backoff. */
+  #allowsHttp2(tcp: Socket): boolean {
+    return this.#http2 !== null && !this.#refusals.has(tcp);
+  }
+
   #detect(socket: Socket, tcp: Socket): void {
-    if (this.#http2 === null) return this.#handOff(socket, tcp, null);
+    if (!this.#allowsHttp2(tcp)) return this.#handOff(socket, tcp, null);
     this.#closeAfter(tcp, this.#options.firstByteTimeoutMs);
     peek(socket, (head) => {
       const length = Math.min(head.length, PREFACE.length);
@@ -200,7 +215,10 @@ export class Listener {
   #handOff(socket: Socket, tcp: Socket, http2: Http2Server | null): void {
     this.#clearTimeout(tcp);
     this.#guarded(tcp, () => {
-      if (http2 === null) this.#options.app.server.emit("connection", socket);
+      const refusal = this.#refusals.get(tcp);
+      // With unread input, closing would reset the connection, and the response could be lost.
+      if (refusal !== undefined) socket.end(refusal).resume();
+      else if (http2 === null) this.#options.app.server.emit("connection", socket);
       else http2.accept(socket);
     });
   }

@@ -36,19 +36,21 @@ export interface TlsOptions {
 }
 
 /**
- * Returns a function that starts a handshake. `protocols` are the ALPN protocols in order of
+ * Returns a function that starts a handshake. `protocols` gives the ALPN protocols in order of
  * preference. `onSecure` is also called for rejected clients, so that the server can send them the
  * reason from `tlsConnectionOf`.
  */
 export function createTlsAcceptor(
   options: TlsOptions,
-  protocols: readonly string[],
+  protocols: (tcp: Socket) => readonly string[],
   onSecure: (socket: TLSSocket, tcp: Socket) => void,
 ): (tcp: Socket) => void {
   const { credentials, clientCertificates } = options;
   const server = createServer({
     ...contextOptions(credentials.current),
-    ALPNCallback: (offer) => protocols.find((each) => offer.protocols.includes(each)),
+    ALPNCallback(this: TLSSocket, offer) {
+      return protocols(underlyingSocket(this)).find((each) => offer.protocols.includes(each));
+    },
     requestCert: clientCertificates !== "ignored",
     rejectUnauthorized: false,
   });

@@ -1,6 +1,10 @@
 /** How a node divides its memory. The parts of `requests` are in src/net/request/memory.ts. */
 import { getHeapStatistics } from "node:v8";
+import { clientServerLimits } from "../../http/limits.ts";
 import { machineMemoryBytes } from "../process/heap-limit.ts";
+import type { Config } from "./config.ts";
+import { flagOf } from "./settings.ts";
+import { portsWithTls } from "./tls-settings.ts";
 
 const MIB = 1024 * 1024;
 
@@ -17,6 +21,14 @@ export const QUOTA_BYTES_MIN = 4 * MIB;
 const CONNECTION_BYTES = { plain: 25 * 1024, tls: 75 * 1024 } as const;
 /** The maximum size of V8's young generation, which cannot hold long-lived data. */
 const YOUNG_BYTES = 96 * MIB;
+const RESULTS_BYTES_MAX = 32 * MIB;
+const OLD_STATE_BYTES_MAX = 64 * MIB;
+const LIMIT_SETTINGS = [
+  "clientConnections",
+  "requestMemoryBytes",
+  "logMemoryBytes",
+  "backupMemoryBytes",
+] as const;
 
 /**
  * The memory available to this process. Leases and requests live in V8's heap, whose limit is the
@@ -33,7 +45,7 @@ export function defaultQuotaBytes(bytes = availableBytes()): number {
 }
 
 /**
- * The memory limit of each consumer, in bytes. Each takes at most a share of what those before it
+ * The default limit of each consumer, in bytes. Each takes at most a share of what those before it
  * have left, so the sum fits.
  */
 export function memoryAllowances(available = availableBytes()) {
@@ -64,9 +76,9 @@ export function memoryAllowances(available = availableBytes()) {
     /** Replaced versions that a scheduled backup keeps. It also limits the archive's cache. */
     backup: take(requests / 2, 1 / 2),
     /** The results of recent entries, for the writes that this node has forwarded. */
-    results: take(32 * MIB, 2 / 3),
+    results: take(RESULTS_BYTES_MAX, 2 / 3),
     /** The old state, if it stays in memory while a received snapshot loads. */
-    oldState: take(64 * MIB, 1 / 2),
+    oldState: take(OLD_STATE_BYTES_MAX, 1 / 2),
     /** Connections also get most of the rest, which they need with TLS. */
     moreConnections: take(left, 7 / 8),
   } as const;
@@ -75,4 +87,41 @@ export function memoryAllowances(available = availableBytes()) {
 export function maxClientConnections(hasTls: boolean, bytes = availableBytes()): number {
   const { connections, moreConnections } = memoryAllowances(bytes);
   return Math.floor((connections + moreConnections) / CONNECTION_BYTES[hasTls ? "tls" : "plain"]);
+}
+
+type MemoryPart = "requests" | "pendingWrites" | "log" | "results" | "oldState" | "backup";
+
+/** The limits in effect. A setting replaces its own allowances, and shrinks no other. */
+export function memoryLimits(
+  config: Config,
+  bytes = availableBytes(),
+): Record<MemoryPart | "clientConnections", number> {
+  const { clientConnections, requestMemoryBytes: requests, logMemoryBytes: log } = config;
+  const usual = memoryAllowances(bytes);
+  const fitting = maxClientConnections(portsWithTls(config).clients, bytes);
+  return {
+    clientConnections: clientConnections ?? Math.min(fitting, clientServerLimits.connectionsMax),
+    requests: requests ?? usual.requests,
+    pendingWrites: requests === null ? usual.pendingWrites : requests / 4,
+    log: log ?? usual.log,
+    results: log === null ? usual.results : Math.min(log / 2, RESULTS_BYTES_MAX),
+    oldState: log === null ? usual.oldState : Math.min(log / 4, OLD_STATE_BYTES_MAX),
+    backup: config.backupMemoryBytes ?? usual.backup,
+  };
+}
+
+/** A warning if the limits that the operator has set do not fit beside the other allowances. */
+export function raisedLimitsWarning(config: Config, bytes = availableBytes()): string | null {
+  const { clientConnections, ...parts } = memoryLimits(config, bytes);
+  const usual = memoryAllowances(bytes);
+  const kind = portsWithTls(config).clients ? "tls" : "plain";
+  const connections = clientConnections * CONNECTION_BYTES[kind];
+  const sum = (all: Record<string, number>): number => Object.values(all).reduce((a, b) => a + b);
+  const excess = sum({ ...usual, ...parts, connections, moreConnections: 0 }) - sum(usual);
+  if (excess <= 0) return null;
+  const flags = LIMIT_SETTINGS.filter((key) => config[key] !== null).map(flagOf);
+  return (
+    `--${flags.join(" and --")} may need ${Math.ceil(excess / MIB)} MiB more memory than this ` +
+    "node has: it can run out of memory if it reaches its quota and its other limits together"
+  );
 }

@@ -57,6 +57,12 @@ function names(help: string) {
   return { value: "name,…", help, byDefault: "any", parse: stringList(), unset: [] } as const;
 }
 
+/** Defines a setting that replaces one of the allowances in memory.ts. */
+function memoryPart(help: string) {
+  const parse = byteSize(16 * 1024 * 1024, 1024 ** 4);
+  return { value: "bytes", help, byDefault: "depends on the memory", parse, unset: null } as const;
+}
+
 function tlsVersion(help: string, byDefault: string) {
   const parse = z.enum(["TLS1.2", "TLS1.3"], "use TLS1.2 or TLS1.3");
   return { value: "version", help, byDefault, parse } as const;
@@ -275,6 +281,11 @@ export const settings = {
     parse: byteSize(4 * 1024, 1024 ** 4),
     unset: null,
   },
+  requestMemoryBytes: memoryPart("The memory for open requests, watches and responses."),
+  logMemoryBytes: memoryPart(
+    "The memory for the Raft log, above which writes wait for a snapshot.",
+  ),
+  backupMemoryBytes: memoryPart("The memory for data that is replaced during a scheduled backup."),
   valueBytes: {
     value: "bytes",
     help: "The maximum size of a value.",
@@ -289,7 +300,7 @@ export const settings = {
   },
   historySeconds: {
     value: "seconds",
-    help: "Seconds to keep history, or 0 until compacted. Unset: 300, or a day if it is small.",
+    help: "Seconds to keep history, or 0 until compacted. If unset, small history stays a day.",
     // Lets a watcher that was disconnected for a few minutes resume without missing events.
     byDefault: "300",
     parse: durationInUnit("s", 0, 366 * 86_400),
@@ -361,6 +372,13 @@ export const settings = {
     byDefault: "all, or none with --restore-from",
     parse: clusterIds(),
     unset: [],
+  },
+  clientConnections: {
+    value: "count",
+    help: "The maximum number of client connections. One address may have 10/11 of them.",
+    byDefault: "depends on the memory, up to 12288",
+    parse: wholeNumber(1, 10_000_000),
+    unset: null,
   },
   clientRequests: {
     value: "count",

@@ -6,7 +6,7 @@ import {
   availableBytes,
   QUOTA_OFFSET_BYTES,
   defaultQuotaBytes,
-  memoryAllowances,
+  memoryLimits,
   QUOTA_BYTES_MIN,
   DEFAULT_QUOTA_RATIO,
 } from "./memory.ts";
@@ -123,7 +123,7 @@ function memoryRemedy(neededBytes: number): string {
  * Caps `snapshotBytes` to fit the memory and the disk, and sets the disk quota to the disk size.
  */
 export function fitToResources(config: Config, { total }: DiskSpace): Config {
-  const most = Math.min(memoryAllowances().log * LOG_SHARE, total * DISK_SHARE);
+  const most = Math.min(memoryLimits(config).log * LOG_SHARE, total * DISK_SHARE);
   const snapshotBytes = Math.min(config.snapshotBytes, Math.floor(most));
   return { ...config, snapshotBytes, diskQuotaBytes: total };
 }
@@ -152,7 +152,7 @@ export function serviceSettings(config: Config) {
 function logBytesMax(config: Config): number {
   const ofDisk = (config.diskQuotaBytes ?? UNLIMITED) * LOG_DISK_SHARE_MAX;
   const ofQuota = Math.max(GIB, quotaBytes(config));
-  return Math.floor(Math.min(memoryAllowances().log, ofDisk, ofQuota));
+  return Math.floor(Math.min(memoryLimits(config).log, ofDisk, ofQuota));
 }
 
 /** The WAL segment size. Large segments slow startup, and small ones fill the directory. */
@@ -222,6 +222,6 @@ export function snapshotLimits(config: Config): SnapshotLimits {
     isAdaptive: !config.hasSnapshotLimits,
     // Keep recent entries, so that a briefly disconnected follower catches up without a snapshot.
     trailingEntries: Math.floor(config.snapshotEntries / 2),
-    liveLoadBytesMax: memoryAllowances().oldState,
+    liveLoadBytesMax: memoryLimits(config).oldState,
   };
 }

@@ -146,6 +146,20 @@ test("all addresses share the connection limit, which counts unfinished handshak
   await expect(once(connect(plain, host), "connect")).rejects.toThrow("ECONNREFUSED");
 });
 
+test("a client that is refused at a TLS address can read the reason", async () => {
+  const { listener } = start({ max: 1 });
+  const port = await listener.listen({ host, port: 0 }, tls);
+  connect(port, host).resume();
+  await eventually(() => expect(listener.connectionCount).toBe(1));
+  // On a busy machine, the listener may close the connection before the handshake ends.
+  await eventually(async () => {
+    const secure = connectTls({ host, port, ca, ALPNProtocols: ["h2", "http/1.1"] });
+    expect(await exchange(secure, GET)).toMatch(/^this node has reached its/);
+    expect(secure.alpnProtocol).toBe("http/1.1");
+    expect(await exchange(connect(port, host), GET)).toMatch(/^this node has reached its/);
+  });
+});
+
 test("the HTTP server's timeouts fire although it does not own the listening socket", async () => {
   const port = await start({ headersTimeout: 20 }).listener.listen({ host, port: 0 });
   expect(await exchange(connect(port, host), "GET / HTTP/1.1\r\n")).toMatch(/^HTTP\/1.1 408/);
