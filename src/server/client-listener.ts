@@ -21,6 +21,7 @@ import { formatAddress, asAddress, isLoopback } from "./config/values.ts";
 import { profileOf } from "./bootstrap/local-identity.ts";
 import type { Monitoring } from "./monitoring/monitoring.ts";
 import { enableDraining, listen, attachTlsOptions } from "./bootstrap/listen.ts";
+import { publishHealthTarget } from "./process/health-target.ts";
 import type { Log } from "./process/log.ts";
 import { isMonitoringRequest, metricsListener } from "./metrics/listener.ts";
 import { gauge, type MetricTable } from "./metrics/registry.ts";
@@ -98,6 +99,7 @@ export class ClientListener {
   async listen(config: Config, tls: TlsOptions | null): Promise<void> {
     const { clientListen, metricsListen } = config;
     await listen(this.#http.listener, attachTlsOptions(clientListen, tls), "--client-listen");
+    publishHealthTarget(config, this.#http.listener.addresses);
     if (metricsListen.length === 0) return;
     this.#metrics = metricsListener((...exchange) => this.#http.app.routing(...exchange));
     await listen(this.#metrics, attachTlsOptions(metricsListen, tls), "--metrics-listen");
