@@ -9,6 +9,7 @@ import { isIPv4 } from "node:net";
 import { isSafe } from "../net/listener/http-message.ts";
 import type { Gate } from "../service/gate.ts";
 import { HttpError } from "./errors.ts";
+import { valuesOf } from "./request.ts";
 
 export interface AccessRules {
   /** The allowed host names and addresses, in URL syntax. `*` allows any host. */
@@ -70,14 +71,22 @@ export class Access {
    * for an allowed cross-origin request.
    */
   check(request: IncomingMessage, response: ServerResponse): HttpError | null {
+    const error = this.#checkAs(request.headers.host ?? "", request, response);
+    if (error === null) return null;
+    // An absolute URL replaces `Host`, but a proxy may have rewritten only the header.
+    const [sent] = valuesOf(request, "host");
+    return sent ? this.#checkAs(sent, request, response) : error;
+  }
+
+  #checkAs(host: string, request: IncomingMessage, response: ServerResponse): HttpError | null {
     const { headers } = request;
+    const { origin } = headers;
     // Health checks may omit the Host header or leave it empty. Browsers never do.
-    const { host = "", origin } = headers;
     if (host !== this.#lastAllowedHost && !isProbe(request)) {
       if (host !== "" && !this.#isOwnHost(host)) return hostRefused(host);
       this.#lastAllowedHost = host;
     }
-    if (isSameOrigin(headers) || isNavigation(request)) return null;
+    if (isSameOrigin(host, headers) || isNavigation(request)) return null;
     const isAllowed = origin !== undefined && this.#isAllowed(origin);
     if (!isAllowed && !(this.#origins.has(ANY) && isSafe(targetMethod(request)))) {
       return originRefused(origin);
@@ -106,7 +115,8 @@ function isProbe({ method = "", url = "" }: IncomingMessage): boolean {
 }
 
 /** Whether the request is same-origin, or does not come from a web page. */
-function isSameOrigin({ host, origin, "sec-fetch-site": site }: IncomingHttpHeaders): boolean {
+function isSameOrigin(host: string, headers: IncomingHttpHeaders): boolean {
+  const { origin, "sec-fetch-site": site } = headers;
   if (site === "same-origin") return true;
   if (origin === undefined) return site === undefined || site === "none";
   // Browsers omit `Sec-Fetch-Site` for plain HTTP to hosts other than localhost.
@@ -132,10 +142,9 @@ function setPreflightHeaders(response: ServerResponse): void {
   response.setHeader("access-control-max-age", "7200");
 }
 
-/** Strips the port from a `Host` header. An IPv6 address keeps its brackets. */
+/** Strips the port, which each proxy may append again. Keeps IPv6 brackets and a `://`. */
 function withoutPort(host: string): string {
-  const colon = host.lastIndexOf(":");
-  return colon > host.lastIndexOf("]") ? host.slice(0, colon) : host;
+  return host.replace(/(:\d+){0,3}:(?!\/\/)[^:\]]*$/, "");
 }
 
 /** Whether the host is safe from DNS rebinding, which needs a registered domain name. */

@@ -159,7 +159,7 @@ function isOneOf(types: readonly string[], contentType: string | undefined): boo
 function checkWhole(headers: IncomingHttpHeaders, { length }: Buffer): void {
   const { "content-range": range, "content-encoding": encoding } = headers;
   // `curl -T FILE -C -` sends the whole file as a range.
-  if (range !== undefined && range !== `bytes 0-${length - 1}/${length}`) {
+  if (range && range.replace(/^bytes[ =]/i, "") !== `0-${length - 1}/${length}`) {
     throw new ServiceError("INVALID_REQUEST", "send the whole value, without Content-Range");
   }
   if (encoding === undefined || encoding === "identity") return;

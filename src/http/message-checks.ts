@@ -1,13 +1,11 @@
-/** Refuses requests that Node.js parses, although they are ambiguous or invalid (RFC 9112). */
+/** Refuses requests that Node.js parses, although they are ambiguous or unsafe (RFC 9112). */
 import type { IncomingMessage } from "node:http";
 import { StreamSocket } from "../net/listener/stream-socket.ts";
 import { type Code, HttpError } from "./errors.ts";
 import { HEADER_LINES_MAX } from "./limits.ts";
 import { valuesOf } from "./request.ts";
 
-/** Health checks may send an empty host, or an IPv6 address without brackets. */
-const HOST = /^(?:[\w.~%!$&'()*+,;=-]*|\[[\w:.%-]+\]|[\da-f:.]+)(?::\d*)?$/i;
-const ABSOLUTE_URL = /^https?:\/\/([^:/?#][^/?#]*)\/?(.*)/i;
+const ABSOLUTE_URL = /^[a-z]+:\/\/(?:[^/?#]*@)?([^:/?#][^/?#]*)\/?(.*)/i;
 
 /** Returns the path and query. Proxies may send an absolute URL, whose host replaces `Host`. */
 export function toOriginForm({ url = "/", headers }: IncomingMessage): string {
@@ -19,16 +17,14 @@ export function toOriginForm({ url = "/", headers }: IncomingMessage): string {
 
 /** Returns the error for a malformed request, or else null. Call it after `toOriginForm`. */
 export function checkMessage(request: IncomingMessage): HttpError | null {
-  const { url = "/", headers, rawHeaders, httpVersion } = request;
+  const { url = "/", rawHeaders, httpVersion } = request;
   if (rawHeaders.length > 2 * HEADER_LINES_MAX) {
     return malformed(`a request has at most ${HEADER_LINES_MAX} headers`, "HEADERS_TOO_LARGE");
   }
   if (!url.startsWith("/") && url !== "*") return malformed("the URL is not a valid HTTP URL");
-  const hosts = valuesOf(request, "host").length;
-  if (hosts === 0 && httpVersion === "1.1") return malformed("the Host header is missing");
-  // A Unix socket has no host, so its clients may send its path.
-  const isValid = HOST.test(headers.host ?? "") || request.socket.localPort === undefined;
-  if (hosts > 1 || !isValid) return malformed("send one valid Host header");
+  const hosts = valuesOf(request, "host");
+  if (hosts.length === 0 && httpVersion === "1.1") return malformed("the Host header is missing");
+  if (hosts.some((host) => host !== hosts[0])) return malformed("send only one Host header");
   return checkFraming(request);
 }
 

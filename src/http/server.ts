@@ -283,7 +283,7 @@ function checkRequests(app: FastifyInstance, responder: Responder, isRefused: Is
       return done(new HttpError("URL_TOO_LONG", text));
     }
     const { headers, httpVersion } = request.raw;
-    if (headers.expect !== undefined && !/^(100-continue|[\s,])*$/i.test(headers.expect)) {
+    if (httpVersion === "1.1" && headers.expect && !/100-continue|^[\s,]*$/i.test(headers.expect)) {
       const text = "the Expect header supports only 100-continue";
       return done(new HttpError("EXPECTATION_FAILED", text));
     }

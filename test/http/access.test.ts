@@ -1,6 +1,7 @@
 /** Cross-origin requests and requests for unknown hosts can neither read nor write. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Lab, LabNode } from "../service/lab.ts";
+import { CLOSE, head as requestHead } from "./rfc/wire.ts";
 import { errorIn, failureIn, parseRaw, type RequestOptions, type Reply, Site } from "./site.ts";
 
 const HOST = "127.0.0.1:4001";
@@ -166,6 +167,50 @@ describe("allowed host names", () => {
     const connection = await site.connect();
     connection.send(`GET /readyz ${rest}`);
     expect(parseRaw(await connection.untilClosed()).status).toBe(200);
+  });
+});
+
+describe.each(["1.0", "1.1"])("only the access rules refuse a host in HTTP/%s", (version) => {
+  async function ask(at: Site, target: string, ...fields: string[]) {
+    const connection = await at.connect();
+    connection.send(requestHead(`GET ${target} HTTP/${version}`, CLOSE, ...fields));
+    return parseRaw(await connection.untilClosed());
+  }
+  const ports = [":", ":80:80", ":443:80:80", ":None", ":-1", ":80.0", ":$port"];
+
+  test.each(ports)("a name is checked without its port %s", async (port) => {
+    for (const name of ["n1.test", "127.0.0.1", "[::1]"]) {
+      expect((await ask(site, "/version", `host: ${name}${port}`)).status).toBe(200);
+    }
+  });
+
+  test.each([
+    ...ports.map((port) => `evil.example${port}`),
+    ...' ,;@/\\#?{<"ü'.split("").map((sign) => `localhost${sign}.evil.example`),
+    "localhost:80,evil.example:80",
+    "evil.example:n1.local",
+    "http://evil.example",
+  ])("%s gets only probes, unless all hosts are allowed", async (host) => {
+    await withAccess({ hosts: [], allowPrivateHosts: true }, async (other) => {
+      const { body } = await ask(other, "/version", `host: ${host}`);
+      expect(JSON.parse(body).code).toBe("HOST_NOT_ALLOWED");
+      expect((await ask(other, "/readyz", `host: ${host}`)).status).toBe(200);
+    });
+    await withAccess({ hosts: ["*"] }, async (other) => {
+      expect((await ask(other, "/version", `host: ${host}`)).status).toBe(200);
+    });
+  });
+
+  test.each([
+    ["n1.test", "evil.example", [], true],
+    ["n1.test", "localhost", ["origin: http://n1.test"], true],
+    ["n1.test", "evil.example", [`origin: ${EVIL}`], false],
+    ["other.example", "evil.example", [], false],
+    ["", "evil.example", [], false],
+  ])("with %j and %j in the URL and Host, and %j, served: %s", async (a, b, fields, isServed) => {
+    const first = await ask(site, `http://${a}/version`, `host: ${b}`, ...fields);
+    const second = await ask(site, `http://${b}/version`, `host: ${a}`, ...fields);
+    expect([first.status === 200, second.status === 200]).toEqual([isServed, isServed]);
   });
 });
 

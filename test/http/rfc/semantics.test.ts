@@ -43,7 +43,6 @@ describe.each([
     ["§8.3.1", ['content-type: Text/Plain ; Charset="UTF-8"'], 200, 200],
     ["§8.4", ["content-encoding: gzip"], 200, 415],
     ["§8.7", ["content-location: /v1/kv/other"], 200, 200],
-    ["§10.1.1", ["expect: more"], 417, 417],
     ["§13.1.1", ["if-match: TAG"], 200, 200],
     ["§13.1.1", ['if-match: "1"'], 412, 412],
     ["§13.1.1, deviation", ["if-match: W/TAG"], 400, 400],
@@ -60,6 +59,8 @@ describe.each([
     ["§14.4, §14.5", ["content-range: bytes 7-9/10"], 200, 400],
     ["§14.4, §14.5", ["content-range: bytes 0-2/*"], 200, 400],
     ["§14.5, the whole value", ["content-range: bytes 0-2/3"], 200, 200],
+    ["§14.5, the whole value", ["content-range: Bytes=0-2/3"], 200, 200],
+    ["§14.5, no range", ["content-range:"], 200, 200],
   ])("%s: with %j, GET gets %d and PUT %d", async (_section, fields, read, write) => {
     const response = await ask(`GET ${KEY}?raw`, ...fields);
     expect([response.status, response.body === "old"]).toEqual([read, read === 200]);
@@ -69,7 +70,6 @@ describe.each([
 
   test.each([
     ["§8.7", "content-location: /other", 200],
-    ["§10.1.1", "expect: more", 417],
     ["§13.1.1, deviation", 'if-match: "1"', 200],
     ["§14.2", "range: bytes=0-0", 200],
     ["§14.4", "content-range: bytes 7-9/10", 200],

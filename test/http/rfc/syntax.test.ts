@@ -45,12 +45,7 @@ describe.each([
     ["§3.2: no Host", 400, sized(line)],
     ["§3.2: no Host beside an absolute target", 400, to(`http://x${path}`, "a: b")],
     ["§3.2: two Hosts", 400, having("Host: y")],
-    ["§3.2: the same Host twice", 400, having(HOST)],
-    ["§3.2: two Hosts in HTTP/1.0", 400, sized(oldLine, HOST, HOST)],
-    ["§3.2: a Host with a space", 400, to(path, "host: a.test b.test")],
-    ["§3.2: a Host with a path", 400, to(path, "host: x/y")],
-    ["§3.2: a Host with an invalid port", 400, to(path, "host: x:y")],
-    ["§3.2.2: a foreign host in the target", 421, to(`http://other.test${path}`)],
+    ["§3.2: two Hosts in HTTP/1.0", 400, sized(oldLine, HOST, "host: y")],
     ["§5.1: whitespace before a colon", 400, having("a : b")],
     ["§5.2: a folded line", 400, having("a: b", " c")],
     ["§6.1: an unknown transfer coding", 501, framed("transfer-encoding: gzip, chunked")],
@@ -67,11 +62,10 @@ describe.each([
     ["§7.1: a chunk longer than its size", 400, chunked(`${size}\r\n${body} \r\n0\r\n\r\n`)],
     ["RFC 9110 §4.2.1: a target without a host", 400, to(`http://${path}`)],
     ["RFC 9110 §4.2.1: a target with only a port", 400, to(`http://:80${path}`)],
-    ["RFC 9110 §4.2.4: a target with a user", 400, to(`http://ann@x${path}`)],
     ["RFC 9110 §5.4: a large field", 431, having(`a: ${"b".repeat(17_000)}`)],
     ["RFC 9110 §5.4: too many fields", 431, having(...Array(2_100).fill("a: b"), 'if-match: "1"')],
     ["RFC 9110 §5.5: NUL in a field", 400, having("a: b\0c")],
-    ["RFC 9110 §7.4: another scheme", 400, to(`ftp://x${path}`)],
+    ["RFC 9110 §10.1.1: an unknown Expect", 417, having("expect: more")],
     ["RFC 9110 §8.6: an overflowing length", 400, framed(`content-length: ${2n ** 64n + 5n}`)],
   ])("%s gets %d, and stores nothing", async (_name, status, text) => {
     const before = await mark();
@@ -84,6 +78,11 @@ describe.each([
     ["§2.2: an empty line before the request", `\r\n${having()}`],
     ["§3.2: an IPv6 Host", to(path, "host: [::1]:4001")],
     ["§3.2.2: an absolute target, whatever Host says", to(`HTTP://x${path}`, "host: other.test")],
+    ["§3.2, deviation: the same Host twice", having(HOST)],
+    ["RFC 9110 §4.2.4: a target with a user", to(`http://ann:a.b@x${path}`, "host: other.test")],
+    ["RFC 9110 §7.4, deviation: another scheme", to(`ws://x${path}`)],
+    ["RFC 9110 §10.1.1: an empty Expect", having("expect:")],
+    ["RFC 9110 §10.1.1: an unknown Expect in HTTP/1.0", sized(oldLine, "expect: more")],
     ["§7: a coding in capitals", chunked(chunks, "Transfer-Encoding: CHUNKED")],
     ["§7.1.1: a chunk extension", chunked(`${size};a="b"\r\n${body}\r\n0\r\n\r\n`)],
     [
@@ -118,7 +117,7 @@ describe.each([
     await mark();
     const connection = await at.site.connect();
     const first = message({ line: `${method} ${path}`, body });
-    connection.send(first + head(line, HOST, CLOSE, length, "expect: 100-Continue"));
+    connection.send(first + head(line, HOST, CLOSE, length, "expect: 100-Continue, more"));
     await connection.until(/100 Continue/);
     connection.send(body);
     const responses = parseResponses(await connection.untilClosed());

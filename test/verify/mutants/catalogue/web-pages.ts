@@ -11,8 +11,8 @@ export const webPages: readonly Mutation[] = [
     edits: [
       {
         file: access,
-        from: "if (isSameOrigin(headers) || isNavigation(request)) return null;",
-        to: 'if (isSameOrigin(headers) || request.method !== "OPTIONS") return null;',
+        from: "if (isSameOrigin(host, headers) || isNavigation(request)) return null;",
+        to: 'if (isSameOrigin(host, headers) || request.method !== "OPTIONS") return null;',
       },
     ],
     tests,
