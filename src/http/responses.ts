@@ -273,13 +273,16 @@ function statusOf(error: Failure): Omit<HttpResponse, "body"> {
 
 /** Browsers send the first only over TLS or to localhost, the others from a page or to open one. */
 const BROWSER_HEADERS = ["sec-fetch-site", "origin", "referer", "upgrade-insecure-requests"];
+const ENGINE = / (AppleWebKit|Gecko)\//;
 
 /**
  * Many clients send a password only after a Basic challenge. A browser would open its own dialog,
  * and keep sending the password after the user has signed out of the console.
  */
 function challenge({ headers }: FastifyRequest): string {
-  if (BROWSER_HEADERS.some((name) => name in headers)) return TOKEN_CHALLENGE;
+  // A page can suppress its referrer. Scripts may copy a browser's name, but rarely its languages.
+  const isBrowser = "accept-language" in headers && ENGINE.test(headers["user-agent"] ?? "");
+  if (isBrowser || BROWSER_HEADERS.some((name) => name in headers)) return TOKEN_CHALLENGE;
   return `Basic realm="quorate", charset="UTF-8", ${TOKEN_CHALLENGE}`;
 }
 

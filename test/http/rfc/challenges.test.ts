@@ -49,6 +49,16 @@ describe.each([
     expect(await challengeOf(READ.line, [field])).toBe(BEARER),
   );
 
+  test.each([
+    ["Mozilla/5.0 (X11) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/140.0.0.0", BEARER],
+    ["Mozilla/5.0 (X11; rv:140.0) Gecko/20100101 Firefox/140.0", BEARER],
+    ["Mozilla/5.0 (Windows NT 10.0; en-US) PowerShell/7.5.0", BOTH],
+  ])("without a referrer, %s gets %s", async (agent, challenge) => {
+    const field = `user-agent: ${agent}`;
+    expect(await challengeOf(READ.line, [field, "accept-language: en"])).toBe(challenge);
+    expect(await challengeOf(READ.line, [field]), "a script that uses this name").toBe(BOTH);
+  });
+
   test.each(["kv/range", "maintenance/snapshot"])("/v3/%s asks for a token", async (path) => {
     const fields = ["authorization: wrong"];
     expect(await challengeOf(`POST /v3/${path}`, fields, '{"key":"aw=="}')).toBe(BEARER);
