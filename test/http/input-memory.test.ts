@@ -139,7 +139,7 @@ test("an upload that has failed keeps none of its body while the rest arrives", 
 
 test("a connection is not read further while large bodies wait for their turn", async () => {
   const arrived = once(site.app.server, "request");
-  await send(`${POLL}\r\n${`${PUT}content-length: 9000\r\n\r\n${"x".repeat(9_000)}`.repeat(3)}`);
+  await send(`${POLL}\r\n${`${PUT}content-length: 20000\r\n\r\n${"x".repeat(20_000)}`.repeat(3)}`);
   const [{ socket }] = await arrived;
   await eventually(() => expect(service.watches.count).toBe(1));
   await eventually(() => expect(socket.isPaused()).toBe(true));

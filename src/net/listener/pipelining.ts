@@ -91,8 +91,8 @@ interface PipelineContext extends PipelineLimits {
   readonly begin: (response: ServerResponse) => void;
 }
 
-/** Waiting bodies are not charged to the memory budget, so larger ones pause the connection. */
-const SMALL_BODY_BYTES = 4 * 1024;
+/** Waiting bodies are not charged to the memory budget, so a larger total pauses the connection. */
+const WAITING_BODY_BYTES = 32 * 1024;
 
 /** The pending requests of one connection. */
 class Pipeline {
@@ -135,11 +135,18 @@ class Pipeline {
       waiting.take(this.#address);
       this.#excess += 1;
     }
-    this.#waiting.push(response);
     // While the waiting requests hold little memory, keep reading, to detect a disconnect.
-    if (isExcess || (ahead > 0 && !hasBodyWithin(response.req, SMALL_BODY_BYTES)))
-      this.#setPaused(true);
+    if (isExcess || (ahead > 0 && !this.#hasRoomForBody(response))) this.#setPaused(true);
+    this.#waiting.push(response);
     this.#scheduleNext();
+  }
+
+  /** The first waiting body does not count, because Node.js limits each body's buffer. */
+  #hasRoomForBody({ req }: ServerResponse): boolean {
+    const used = this.#waiting
+      .slice(1)
+      .reduce((sum, each) => sum + Number(each.req.headers["content-length"] ?? 0), 0);
+    return hasBodyWithin(req, WAITING_BODY_BYTES - used);
   }
 
   #mayRun({ req }: ServerResponse): boolean {

@@ -64,19 +64,23 @@ describe.each([
     expect(await stored("inner")).toBe("");
   });
 
-  test("§9.5: a lock waiter that leaves is noticed, and its queued writes never run", async () => {
-    const lock = (owner: string) => {
-      return { line: "POST /v1/locks/l", body: JSON.stringify({ owner, ttl: 600, wait: 60 }) };
-    };
-    const isQueued = async () => (await at.site.send("/v1/kv/locks/l/second")).status === 200;
-    await overHttp1(at, lock("first"));
-    const connection = await at.site.connect();
-    connection.send(pipeline(lock("second"), put("left", "1"), put("left", "2"), get("left")));
-    await eventually(async () => expect(await isQueued()).toBe(true));
-    connection.destroy();
-    await eventually(async () => expect(await isQueued()).toBe(false));
-    expect(await stored("left")).toBe("");
-  });
+  test.each([[[1, 1]], [[30_000, 1]], [[1, 30_000]], [[10_000, 10_000, 10_000]]])(
+    "§9.5: a lock waiter that leaves is noticed, and its writes of %j bytes never run",
+    async (sizes) => {
+      const lock = (owner: string) => {
+        return { line: "POST /v1/locks/l", body: JSON.stringify({ owner, ttl: 600, wait: 60 }) };
+      };
+      const isQueued = async () => (await at.site.send("/v1/kv/locks/l/second")).status === 200;
+      await overHttp1(at, lock("first"));
+      const connection = await at.site.connect();
+      const writes = sizes.map((size) => put("left", "x".repeat(size)));
+      connection.send(pipeline(lock("second"), ...writes, get("left")));
+      await eventually(async () => expect(await isQueued()).toBe(true));
+      connection.destroy();
+      await eventually(async () => expect(await isQueued()).toBe(false));
+      expect(await stored("left")).toBe("");
+    },
+  );
 
   test("§9.6: a request with Connection: close gets its response, and is the last", async () => {
     const responses = await exchange(at, message(put("c", "1"), CLOSE) + message(put("c", "2")));
