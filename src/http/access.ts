@@ -9,7 +9,7 @@ import { isIPv4 } from "node:net";
 import { isSafe } from "../net/listener/http-message.ts";
 import type { Gate } from "../service/gate.ts";
 import { HttpError } from "./errors.ts";
-import { valuesOf } from "./request.ts";
+import { valuesOf } from "./request-headers.ts";
 
 export interface AccessRules {
   /** The allowed host names and addresses, in URL syntax. `*` allows any host. */

@@ -7,8 +7,8 @@ import { checkJsonLimits } from "../lib/json-scanner.ts";
 import { InputError } from "../lib/input-error.ts";
 import { toUtf8 } from "../lib/text.nodejs.ts";
 import { type ErrorCode, ServiceError } from "../net/request/errors.ts";
-import { HttpError, isFailure } from "./errors.ts";
-import { invalidParam, valuesOf } from "./request.ts";
+import { HttpError, isFailure, invalidParam } from "./errors.ts";
+import { valuesOf } from "./request-headers.ts";
 
 const JSON_TYPE = "application/json";
 /** A body of one of these types is stored as the value, byte for byte. */

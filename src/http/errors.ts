@@ -8,6 +8,7 @@ import {
   ERROR_DEFINITIONS,
   ServiceError,
 } from "../net/request/errors.ts";
+import { ERROR_CHARS_MAX } from "./limits.ts";
 
 /** The statuses of HTTP-specific errors. A request that fails with one has changed nothing. */
 const HTTP_STATUS = {
@@ -127,4 +128,10 @@ export function asParserFailure(error: ParserError): Failure {
     ? "this is the PROXY protocol, not HTTP: turn it off in the load balancer"
     : "this is not a valid HTTP request";
   return new ServiceError("INVALID_REQUEST", what);
+}
+
+/** Creates the error for an invalid parameter or field, truncating a long message. */
+export function invalidParam(text: string): ServiceError {
+  const isShort = text.length <= ERROR_CHARS_MAX;
+  return new ServiceError("INVALID_PARAM", isShort ? text : `${text.slice(0, ERROR_CHARS_MAX)}…`);
 }

@@ -8,7 +8,7 @@ import type { RequestHandler, RequestScope } from "../net/request/scope.ts";
 import type { Gate } from "../service/gate.ts";
 import type { ReceiveBody } from "./body-receiver.ts";
 import { type Failure, HttpError } from "./errors.ts";
-import { authenticate } from "./request.ts";
+import { authenticate } from "./authenticate.ts";
 import type { Responder } from "./responses.ts";
 
 /**

@@ -3,7 +3,7 @@ import type { IncomingMessage } from "node:http";
 import { StreamSocket } from "../net/listener/stream-socket.ts";
 import { type Code, HttpError } from "./errors.ts";
 import { HEADER_LINES_MAX } from "./limits.ts";
-import { valuesOf } from "./request.ts";
+import { valuesOf } from "./request-headers.ts";
 
 const ABSOLUTE_URL = /^[a-z]+:\/\/(?:[^/?#]*@)?([^:/?#][^/?#]*)\/?(.*)/i;
 

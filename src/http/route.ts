@@ -7,7 +7,7 @@ import { ServiceError } from "../net/request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import type { KvService } from "../service/kv-service.ts";
 import { validateBody, hasBody, jsonFields, rejectBody, rawBytes } from "./body.ts";
-import { type Code, HttpError } from "./errors.ts";
+import { type Code, HttpError, invalidParam } from "./errors.ts";
 import {
   COMMON_ERRORS,
   AUTH_ERRORS,
@@ -18,15 +18,10 @@ import {
 } from "./openapi/common.ts";
 import type { RequestHeader, ResponseHeader } from "./headers.ts";
 import { commonParams } from "./params.ts";
-import {
-  acceptsEvents,
-  authenticate,
-  createCall,
-  invalidParam,
-  pathOf,
-  parseQuery,
-  urlOf,
-} from "./request.ts";
+import { acceptsEvents } from "./request-headers.ts";
+import { authenticate } from "./authenticate.ts";
+import { createCall } from "./call.ts";
+import { pathOf, parseQuery, urlOf } from "./url.ts";
 import type { HttpResponse, Responder } from "./responses.ts";
 import type { RequestScope } from "../net/request/scope.ts";
 import { exchangeOf } from "./exchange.ts";

@@ -25,7 +25,7 @@ import {
   URL_CHARS_MAX,
 } from "./limits.ts";
 import { checkMessage, toOriginForm } from "./message-checks.ts";
-import { pathOf, urlOf } from "./request.ts";
+import { pathOf, urlOf } from "./url.ts";
 import { Responder } from "./responses.ts";
 import {
   addNodeRoutes,

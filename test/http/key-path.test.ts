@@ -1,6 +1,6 @@
 /** Keys in raw paths, sent without any normalization by a client. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { keyFromPath } from "../../src/http/request.ts";
+import { keyFromPath } from "../../src/http/url.ts";
 import type { Lab, LabNode } from "../service/lab.ts";
 import { keyFor } from "../service/lab.ts";
 import { errorIn, parseRaw, Site } from "./site.ts";

@@ -12,7 +12,7 @@ import {
   MEMBER_PATTERNS,
 } from "../../service/cluster/member-changes.ts";
 import type { MemberChanges } from "../../service/cluster/members.ts";
-import { type Code, noRoute } from "../errors.ts";
+import { type Code, noRoute, invalidParam } from "../errors.ts";
 import {
   COMMON_ERRORS,
   MEMBERSHIP_REQUEST_HEADERS,
@@ -21,7 +21,6 @@ import {
   NODE_REQUEST_HEADERS,
   NOT_SERVING_ERRORS,
 } from "../openapi/common.ts";
-import { invalidParam } from "../request.ts";
 import { type HttpResponse, jsonResponse } from "../responses.ts";
 import { type RouteContext, route } from "../route.ts";
 import { cluster, leader, member, members } from "../openapi/cluster-responses.ts";

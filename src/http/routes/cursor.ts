@@ -15,7 +15,7 @@ import { type PageQuery, spanOf } from "../../core/kv/mvcc/query.ts";
 import { scanForQuery } from "../../core/kv/mvcc/range.ts";
 import { bufferOf } from "../../lib/buffer.nodejs.ts";
 import type { ServiceError } from "../../net/request/errors.ts";
-import { invalidParam } from "../request.ts";
+import { invalidParam } from "../errors.ts";
 
 /** A position in a paginated list. */
 export interface CursorPosition {

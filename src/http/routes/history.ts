@@ -10,7 +10,7 @@ import {
 } from "../openapi/common.ts";
 import { history } from "../openapi/responses.ts";
 import { pastParams, readParams } from "../params.ts";
-import { invalidParam } from "../request.ts";
+import { invalidParam } from "../errors.ts";
 import { jsonResponse, readHeaders } from "../responses.ts";
 import { type RouteContext, route, type QueryValues } from "../route.ts";
 import { createReadCall } from "./long-poll.ts";

@@ -8,7 +8,7 @@ import type { LeaseId } from "../../core/kv/mvcc/version.ts";
 import { bufferOf } from "../../lib/buffer.nodejs.ts";
 import { ServiceError } from "../../net/request/errors.ts";
 import { textValue } from "../body.ts";
-import { HttpError, withHeaders } from "../errors.ts";
+import { HttpError, withHeaders, invalidParam } from "../errors.ts";
 import { serializeJson } from "../incremental-json.ts";
 import {
   deleteParams,
@@ -30,7 +30,8 @@ import {
   notModified,
   PUT_RESPONSE_HEADERS,
 } from "../openapi/common.ts";
-import { invalidParam, keyFromPath, writeConditions } from "../request.ts";
+import { keyFromPath } from "../url.ts";
+import { writeConditions } from "../conditions.ts";
 import { type HttpResponse, writeHeaders } from "../responses.ts";
 import { route, type RouteContext } from "../route.ts";
 import { simpleValue } from "../openapi/responses.ts";

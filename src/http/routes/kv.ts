@@ -17,7 +17,8 @@ import {
   PUT_RESPONSE_HEADERS,
   WRITE_ERRORS,
 } from "../openapi/common.ts";
-import { acceptsOnlyBytes, keyFromPath } from "../request.ts";
+import { acceptsOnlyBytes } from "../request-headers.ts";
+import { keyFromPath } from "../url.ts";
 import {
   type HttpResponse,
   expiryHeaders,

@@ -24,7 +24,7 @@ import {
   COMMON_REQUEST_HEADERS,
   WRITE_ERRORS,
 } from "../openapi/common.ts";
-import { invalidParam } from "../request.ts";
+import { invalidParam } from "../errors.ts";
 import { jsonResponse, listResponse, replayHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { deleteResult, lease, leaseList, leaseWithKeys } from "../openapi/responses.ts";

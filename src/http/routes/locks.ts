@@ -13,7 +13,8 @@ import {
   COMMON_REQUEST_HEADERS,
   WRITE_ERRORS,
 } from "../openapi/common.ts";
-import { invalidParam, keyFromPath } from "../request.ts";
+import { invalidParam } from "../errors.ts";
+import { keyFromPath } from "../url.ts";
 import { jsonResponse, listResponse, replayHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { lock, lockList, lockState, released } from "../openapi/responses.ts";

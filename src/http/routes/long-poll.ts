@@ -11,14 +11,10 @@ import { accessRefused, behindError, conditionFailed } from "../../service/refus
 import { notifyingSink } from "../../core/watch/notifying-sink.ts";
 import { EVENT_KINDS } from "../../core/watch/selection.ts";
 import type { WatchFailure } from "../../core/watch/watcher.ts";
-import { type Headers, withHeaders } from "../errors.ts";
+import { type Headers, withHeaders, invalidParam } from "../errors.ts";
 import type { readParams, waitParams } from "../params.ts";
-import {
-  invalidParam,
-  preferredWaitMs,
-  type ETagCondition,
-  parseETagConditions,
-} from "../request.ts";
+import { preferredWaitMs } from "../request-headers.ts";
+import { type ETagCondition, parseETagConditions } from "../conditions.ts";
 import { expiryHeaders, keyHeaders, readHeaders } from "../responses.ts";
 import type { RouteContext, QueryValues } from "../route.ts";
 

@@ -22,7 +22,8 @@ import {
   READ_ERRORS,
   COMMON_REQUEST_HEADERS,
 } from "../openapi/common.ts";
-import { invalidParam, preferredWaitMs } from "../request.ts";
+import { invalidParam } from "../errors.ts";
+import { preferredWaitMs } from "../request-headers.ts";
 import { type HttpResponse, jsonResponse, readHeaders } from "../responses.ts";
 import { type RouteContext, route, type QueryValues } from "../route.ts";
 import { batch, list } from "../openapi/responses.ts";

@@ -5,7 +5,7 @@ import type { Gate } from "../../service/gate.ts";
 import type { Probe } from "../../service/health.ts";
 import { text } from "../openapi/common.ts";
 import { flag } from "../params.ts";
-import { urlOf } from "../request.ts";
+import { urlOf } from "../url.ts";
 import { type HttpResponse, TEXT } from "../responses.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
 

@@ -7,7 +7,7 @@ import { validateTxn } from "../../core/kv/commands/validate-txn.ts";
 import { parseKey, parsePrefix, parseValue } from "../body.ts";
 import { component } from "../openapi/common.ts";
 import { leaseId, ttlOrKeep } from "../params.ts";
-import { invalidParam } from "../request.ts";
+import { invalidParam } from "../errors.ts";
 import { leaseFromOptions } from "./keys.ts";
 
 const number = z.int().nonnegative();

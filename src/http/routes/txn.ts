@@ -9,11 +9,10 @@ import {
 import { must } from "../../lib/assert.ts";
 import type { Call } from "../../net/request/call.ts";
 import type { KvService } from "../../service/kv-service.ts";
-import { type Headers, HttpError } from "../errors.ts";
+import { type Headers, HttpError, invalidParam } from "../errors.ts";
 import { serializeJson } from "../incremental-json.ts";
 import { commonParams, flag } from "../params.ts";
 import { json, TXN_RESPONSE_HEADERS, WRITE_ERRORS } from "../openapi/common.ts";
-import { invalidParam } from "../request.ts";
 import { jsonResponse, writeHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { deleteResult, txnResult } from "../openapi/responses.ts";

@@ -3,7 +3,7 @@ import type { Gate } from "../../service/gate.ts";
 import { memberOrigins } from "../access.ts";
 import { assetHandler, FILE_HEADERS, withConnectSources } from "../static-responses.ts";
 import { COMMON_ERRORS, text } from "../openapi/common.ts";
-import { pathOf, urlOf } from "../request.ts";
+import { pathOf, urlOf } from "../url.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
 
 const FILES = "/ui/";

@@ -19,7 +19,7 @@ import {
 } from "../openapi/common.ts";
 import { quotaChange, quotas, top, usage } from "../openapi/usage-responses.ts";
 import { commonParams, readParams, wholeNumber } from "../params.ts";
-import { invalidParam } from "../request.ts";
+import { invalidParam } from "../errors.ts";
 import { type HttpResponse, jsonResponse, readHeaders, replayHeaders } from "../responses.ts";
 import { route, type RouteContext } from "../route.ts";
 import { createReadCall } from "./long-poll.ts";

@@ -2,7 +2,7 @@
 import * as fc from "fast-check";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { JSON_BODY_BYTES_MAX } from "../../../src/http/limits.ts";
-import { keyFromPath } from "../../../src/http/request.ts";
+import { keyFromPath } from "../../../src/http/url.ts";
 import { txnBody, txnFromBody } from "../../../src/http/routes/txn-body.ts";
 import { childOf } from "../../../src/core/kv/mvcc/usage.ts";
 import {

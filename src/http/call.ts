@@ -1,0 +1,65 @@
+/** Reads the timeout, idempotency key and forwarding rule of a request. */
+import type { IncomingHttpHeaders } from "node:http";
+import type { FastifyRequest } from "fastify";
+import { IDEMPOTENCY_KEY_MAX } from "../core/kv/commands/command.ts";
+import { isIdempotencyKey } from "../core/kv/commands/validate.ts";
+import type { Call } from "../net/request/call.ts";
+import type { RequestScope } from "../net/request/scope.ts";
+import { invalidParam } from "./errors.ts";
+import type { Millis } from "../lib/clock.ts";
+import { TIMEOUT_MAX_MS } from "../lib/timeouts.ts";
+
+interface CallSettings {
+  /** The query parameter, in milliseconds. */
+  readonly timeout: number | undefined;
+  /** The timeout if the request sets none. */
+  readonly defaultMs: number;
+  /** If false, a malformed `Idempotency-Key` is ignored. */
+  readonly checksKey: boolean;
+}
+
+/** Builds the call context that service methods take, and sets the scope's deadline. */
+export function createCall(
+  { method, headers }: FastifyRequest,
+  { author, client, scope }: Pick<Call, "author" | "client"> & { readonly scope: RequestScope },
+  { timeout, defaultMs, checksKey }: CallSettings,
+): Call {
+  const forward = headers["quorate-forward"];
+  if (forward !== undefined && forward !== "never") {
+    throw invalidParam('Quorate-Forward can only be "never"');
+  }
+  const deadline = (performance.now() + (timeoutOf(headers, timeout) ?? defaultMs)) as Millis;
+  scope.deadline = deadline;
+  return {
+    deadline,
+    scope,
+    // Reads need no deduplication.
+    idempotencyKey:
+      method === "GET" || method === "HEAD" ? null : idempotencyKeyOf(headers, checksKey),
+    mayForward: forward === undefined,
+    author,
+    client,
+  };
+}
+
+/** The timeout that the request sets, if any. */
+function timeoutOf(headers: IncomingHttpHeaders, inQuery: number | undefined): number | undefined {
+  const inHeader = headers["quorate-timeout-ms"];
+  if (inHeader === undefined) return inQuery;
+  if (inQuery !== undefined)
+    throw invalidParam("the timeout is given twice, as parameter and header");
+  const ms = typeof inHeader === "string" && /^\d{1,5}$/.test(inHeader) ? Number(inHeader) : 0;
+  if (ms >= 1 && ms <= TIMEOUT_MAX_MS) return ms;
+  throw invalidParam(`Quorate-Timeout-Ms must be a whole number from 1 to ${TIMEOUT_MAX_MS}`);
+}
+
+/** Returns the request's idempotency key, or null if it has none. */
+function idempotencyKeyOf(headers: IncomingHttpHeaders, isChecked: boolean): string | null {
+  const key = headers["idempotency-key"];
+  if (key === undefined) return null;
+  if (typeof key === "string" && isIdempotencyKey(key)) return key;
+  if (!isChecked) return null;
+  throw invalidParam(
+    `Idempotency-Key must be 1 to ${IDEMPOTENCY_KEY_MAX} visible ASCII characters, given once`,
+  );
+}
