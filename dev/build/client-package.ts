@@ -19,10 +19,11 @@ const manifest = {
   type,
   engines,
   exports: { types: "./index.d.ts", default: "./index.js" },
-  // Version ranges let users get fixes and deduplicate these packages.
   dependencies: {
+    // A version range lets users get fixes and deduplicate the package.
     "eventsource-parser": `^${versions["eventsource-parser"]}`,
-    undici: `^${versions.undici}`,
+    // The client imports files that another version may move (src/client/undici.ts).
+    undici: versions.undici,
   },
 };
 writeFileSync(join(FOLDER, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);

@@ -5,11 +5,10 @@
  * applies them at most once. The client does not track the leader, as every node forwards writes.
  */
 import { randomUUID } from "node:crypto";
-// The global `Headers` would load a second copy of undici, which slows down every command.
-import { Headers } from "undici";
 import { now } from "./clock.ts";
 import { type Endpoint, parseEndpoint, type Identity, withScheme } from "./endpoint.ts";
 import { badResponseError, isTransient, type Outcome, QuorateError } from "./error.ts";
+import { checkedHeaders } from "./headers.ts";
 import { HttpClient, type HttpRequest, type HttpResponse, type HttpStream } from "./http-client.ts";
 import { LinkedController } from "./linked-controller.ts";
 import { backoffMs, pause, RetryBudget } from "./retries.ts";
@@ -455,11 +454,6 @@ function timeoutError({ url }: Endpoint): QuorateError {
 
 function closedError(outcome: Outcome): QuorateError {
   return new QuorateError("the client is closed", { code: "CLOSED", outcome, retryable: false });
-}
-
-/** Lowercases header names to match the client's own. Throws TypeError for an invalid header. */
-function checkedHeaders(headers: CallerOptions["headers"] = {}): Record<string, string> {
-  return Object.fromEntries(new Headers(headers));
 }
 
 function checkedTimeout(ms: number): number {

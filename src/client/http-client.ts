@@ -4,11 +4,12 @@
  * Uses undici directly, because `fetch` hides that distinction and would normalize the key `..` out
  * of the path. Connections are pooled, and idle ones do not keep the process alive.
  */
-import { Agent, type Dispatcher } from "undici";
+import type { Dispatcher } from "undici";
 import type { Endpoint } from "./endpoint.ts";
 import { badResponseError, parseError, QuorateError } from "./error.ts";
 import { secureContextOf, type TlsOptions } from "./tls-options.ts";
 import { tlsProblem } from "./tls-problem.ts";
+import { type Agent, createAgent } from "./undici.ts";
 
 export interface HttpRequest {
   readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
@@ -55,7 +56,7 @@ export class HttpClient {
     const timeout = connectTimeoutMs(timeoutMs);
     const connect = { timeout, ...(secureContext !== null && { secureContext }) };
     // HTTP/1.1 costs a node less CPU than HTTP/2 for its HTTP API.
-    this.#agent = new Agent({ connect, headersTimeout: 0, allowH2: false });
+    this.#agent = createAgent({ connect, headersTimeout: 0, allowH2: false });
   }
 
   /**
