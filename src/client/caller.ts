@@ -92,6 +92,10 @@ interface PendingCall<Body = unknown> {
   readonly late: { resolve(body: Body): void; reject(error: QuorateError): void };
 }
 
+type AttemptResult<Body> =
+  | { readonly kind: "succeeded"; readonly body: Body }
+  | { readonly kind: "slow" | "failed"; readonly error: QuorateError };
+
 export class Caller {
   readonly #endpoints: readonly Endpoint[];
   readonly #identity: Identity;
@@ -161,27 +165,40 @@ export class Caller {
   async #sendWithRetries<Body>(pending: PendingCall<Body>): Promise<Body> {
     const { call, signal, failures } = pending;
     for (;;) {
-      const endpoint = this.#current;
       const turn = this.#turn;
       const retriesEndAt = call.kind === "write" ? now() + WRITE_RETRY_MAX_MS : pending.endsAt;
-      const { timeoutMs, hedgeMs } = attemptTimes(pending);
-      const attempt = this.#attempt(pending, timeoutMs).then(parseJsonBody<Body>);
-      try {
-        const isSlow = hedgeMs < timeoutMs && (await isPendingAfter(attempt, hedgeMs));
-        if (!isSlow || !this.#mayRetry(pending, timeoutError(endpoint), 0)) return await attempt;
-        keepSlowAttempt(pending, attempt, timeoutError(endpoint));
-        pending.endsAt = Math.min(pending.endsAt, retriesEndAt);
-        this.#failOver(turn);
-      } catch (error) {
-        signal.throwIfAborted();
-        if (!(error instanceof QuorateError)) throw error;
-        if (error.outcome === "unknown") pending.endsAt = Math.min(pending.endsAt, retriesEndAt);
-        if (isTransient(error)) this.#failOver(turn);
-        if (await this.#backOff(pending, error)) continue;
-        if (isTransient(error)) await Promise.all(pending.slow);
-        signal.throwIfAborted();
-        throw combineFailures(failures, call);
+      const result = await this.#attemptUntilSlow(pending);
+      if (result.kind === "succeeded") return result.body;
+      const { error } = result;
+      if (error.outcome === "unknown") pending.endsAt = Math.min(pending.endsAt, retriesEndAt);
+      if (isTransient(error)) this.#failOver(turn);
+      if (result.kind === "slow") continue;
+      const shouldRetry = await this.#backOff(pending, error);
+      if (shouldRetry) continue;
+      // A slow attempt may still succeed, and end the call first.
+      if (isTransient(error)) await Promise.all(pending.slow);
+      signal.throwIfAborted();
+      throw combineFailures(failures, call);
+    }
+  }
+
+  /** Waits until an attempt ends, or until it is slow and another may start beside it. */
+  async #attemptUntilSlow<Body>(pending: PendingCall<Body>): Promise<AttemptResult<Body>> {
+    const endpoint = this.#current;
+    const { timeoutMs, hedgeMs } = attemptTimes(pending);
+    const attempt = this.#attempt(pending, timeoutMs).then(parseJsonBody<Body>);
+    try {
+      const isSlow = hedgeMs < timeoutMs && (await isPendingAfter(attempt, hedgeMs));
+      if (isSlow && this.#reserveRetry(pending, timeoutError(endpoint), 0)) {
+        const error = timeoutError(endpoint);
+        keepSlowAttempt(pending, attempt, error);
+        return { kind: "slow", error };
       }
+      return { kind: "succeeded", body: await attempt };
+    } catch (error) {
+      pending.signal.throwIfAborted();
+      if (!(error instanceof QuorateError)) throw error;
+      return { kind: "failed", error };
     }
   }
 
@@ -350,14 +367,14 @@ export class Caller {
     // An unsent request adds no load: it needs no backoff.
     if (isUnsent && now() < endsAt) return true;
     const ms = backoffMs(failures.length);
-    if (!this.#mayRetry(pending, error, ms)) return false;
+    if (!this.#reserveRetry(pending, error, ms)) return false;
     await pause(ms, signal);
     // After a suspend, the cluster may have forgotten the idempotency key.
     return now() < endsAt;
   }
 
-  /** Whether the deadline and the budget allow another attempt after `delayMs`. */
-  #mayRetry(pending: PendingCall, error: QuorateError, delayMs: number): boolean {
+  /** Charges a retry after `delayMs` to the budget. False if it or the deadline allows none. */
+  #reserveRetry(pending: PendingCall, error: QuorateError, delayMs: number): boolean {
     const { failures, endsAt, retryMinMs } = pending;
     if (now() + delayMs + retryMinMs >= endsAt) return false;
     const isFirst = failures.every((each) => each === error || each.code === "UNREACHABLE");
