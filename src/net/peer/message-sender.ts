@@ -24,12 +24,10 @@ export interface MessageSenderOptions {
 }
 
 export interface MessageStats {
-  /**
-   * The number of batches sent, whether or not they arrived. `messages` and `bytes` count their
-   * contents.
-   */
+  /** The batches and messages taken from the outbox, whether or not they arrived. */
   readonly batches: number;
   readonly messages: number;
+  /** The bytes encoded for an open connection. A batch that had no connection adds none. */
   readonly bytes: number;
   readonly failures: number;
   /** The messages in the outbox now. */
