@@ -26,8 +26,8 @@ export function compareRows(rows: Rows, [one, other]: readonly [Row, Row]): numb
   return rows.keyByte(one, at) - rows.keyByte(other, at);
 }
 
-/** Whether the sorted row at this place has the same key as the row before it. */
-type IsRepeated = (place: number) => boolean;
+/** Whether the sorted row at this index has the same key as the row before it. */
+type IsRepeated = (index: number) => boolean;
 
 /** Sorts `order` in place. Rows with equal keys keep their order. */
 export function* sortByKey(rows: Rows, order: Int32Array): IncrementalRead<IsRepeated> {
@@ -40,7 +40,7 @@ export function* sortByKey(rows: Rows, order: Int32Array): IncrementalRead<IsRep
   }
   order.set(source.order);
   const { codes } = source;
-  return (place) => codes[place] === SAME_KEY;
+  return (index) => codes[index] === SAME_KEY;
 }
 
 /** Merges runs of `width` rows. The codes at `left` and `right` refer to the last merged key. */
@@ -50,26 +50,34 @@ function* mergePairs(
   width: number,
 ): IncrementalRead<void> {
   let [left, middle, right, end] = [0, 0, 0, 0];
-  const isLeftFirst = (): boolean => {
-    const code = codes[left] ?? 0;
-    if (code !== codes[right] || code === SAME_KEY) return code >= (codes[right] ?? 0);
-    const known = 2 * (code >> (2 * BYTE_BITS));
-    const at = rows.commonLength(order[left] ?? 0, order[right] ?? 0, known);
+  /** Compares the keys themselves. The later row gets a new code, relative to the earlier one. */
+  const breakTie = (code: number): boolean => {
+    const equalBytes = 2 * (code >> (2 * BYTE_BITS));
+    const at = rows.commonLength(order[left] ?? 0, order[right] ?? 0, equalBytes);
     const leftCode = codeAt(rows, order[left] ?? 0, at);
     const rightCode = codeAt(rows, order[right] ?? 0, at);
     if (leftCode < rightCode) codes[left] = leftCode;
-    else codes[right] = leftCode === rightCode ? SAME_KEY : rightCode;
+    else if (leftCode > rightCode) codes[right] = rightCode;
+    else codes[right] = SAME_KEY;
     return leftCode >= rightCode;
   };
-  yield* visitRows(order, (_, place) => {
-    if (place === end) {
-      left = place;
+  const chooseLeft = (): boolean => {
+    if (right === end) return true;
+    if (left === middle) return false;
+    const leftCode = codes[left] ?? 0;
+    const rightCode = codes[right] ?? 0;
+    if (leftCode !== rightCode) return leftCode > rightCode;
+    return leftCode === SAME_KEY || breakTie(leftCode);
+  };
+  yield* visitRows(order, (_, index) => {
+    if (index === end) {
+      left = index;
       right = middle = Math.min(left + width, order.length);
       end = Math.min(middle + width, order.length);
     }
-    const next = right === end || (left < middle && isLeftFirst()) ? left++ : right++;
-    target.order[place] = order[next] ?? 0;
-    target.codes[place] = codes[next] ?? 0;
+    const next = chooseLeft() ? left++ : right++;
+    target.order[index] = order[next] ?? 0;
+    target.codes[index] = codes[next] ?? 0;
   });
 }
 
