@@ -18,7 +18,7 @@ interface Run {
   readonly bytesBefore: number;
 }
 
-/** Places are counted as in an array. Each read returns new objects that share the same bytes. */
+/** Indexes start at 0, unlike in the log. Each read returns new objects with shared bytes. */
 export class EntryList implements Entries {
   length = 0;
   #runs: Run[] = [];
@@ -38,9 +38,9 @@ export class EntryList implements Entries {
     this.#endBytes += length;
   }
 
-  at(place: number): Entry | undefined {
-    if (place >= this.length || place < -this.length) return undefined;
-    const { run, inRun } = this.#find(place < 0 ? place + this.length : place);
+  at(index: number): Entry | undefined {
+    if (index >= this.length || index < -this.length) return undefined;
+    const { run, inRun } = this.#find(index < 0 ? index + this.length : index);
     const [start = 0, end = 0] = [run.offsets[inRun], run.offsets[inRun + 1]];
     return viewEntry(new Uint8Array(run.buffer, start, end - start));
   }
@@ -48,42 +48,42 @@ export class EntryList implements Entries {
   /** The entries from `from` until before `to`. Both must be within the list. */
   range(from: number, to = this.length): Entry[] {
     const entries: Entry[] = [];
-    for (let place = from; place < to; place++)
-      entries.push(must(this.at(place), "the place is outside the list"));
+    for (let index = from; index < to; index++)
+      entries.push(must(this.at(index), "the index is outside the list"));
     return entries;
   }
 
   *[Symbol.iterator](): Iterator<Entry> {
-    for (let place = 0; place < this.length; place++) yield must(this.at(place), "no entry");
+    for (let index = 0; index < this.length; index++) yield must(this.at(index), "no entry");
   }
 
-  /** The encoded size of the entries from `place` on. */
-  bytesFrom(place: number): number {
-    if (place >= this.length) return 0;
-    const { run, inRun } = this.#find(place);
+  /** The encoded size of the entries from `index` on. */
+  bytesFrom(index: number): number {
+    if (index >= this.length) return 0;
+    const { run, inRun } = this.#find(index);
     return this.#endBytes - run.bytesBefore - (run.offsets[inRun] ?? 0) + (run.offsets[0] ?? 0);
   }
 
-  /** Removes the entries from `place` on. */
-  dropFrom(place: number): void {
-    if (place >= this.length) return;
-    const { run, runPlace, inRun } = this.#find(place);
-    this.#endBytes -= this.bytesFrom(place);
-    this.#runs.length = inRun === 0 ? runPlace : runPlace + 1;
+  /** Removes the entries from `index` on. */
+  dropFrom(index: number): void {
+    if (index >= this.length) return;
+    const { run, runIndex, inRun } = this.#find(index);
+    this.#endBytes -= this.bytesFrom(index);
+    this.#runs.length = inRun === 0 ? runIndex : runIndex + 1;
     run.offsets.length = inRun + 1;
-    this.length = place;
+    this.length = index;
   }
 
   /** Removes the first `count` entries. */
   dropFirst(count: number): void {
-    this.#runs = count < this.length ? this.#runs.slice(this.#find(count).runPlace) : [];
+    this.#runs = count < this.length ? this.#runs.slice(this.#find(count).runIndex) : [];
     this.#droppedCount += count;
     this.length -= count;
   }
 
-  /** Finds the last run that begins at or before `place`, by binary search. */
-  #find(place: number): { run: Run; runPlace: number; inRun: number } {
-    const count = this.#droppedCount + place;
+  /** Finds the last run that begins at or before `index`, by binary search. */
+  #find(index: number): { run: Run; runIndex: number; inRun: number } {
+    const count = this.#droppedCount + index;
     let low = 0;
     for (let high = this.#runs.length - 1; low < high; ) {
       const middle = (low + high + 1) >>> 1;
@@ -91,6 +91,6 @@ export class EntryList implements Entries {
       else high = middle - 1;
     }
     const run = must(this.#runs[low], "the list is empty");
-    return { run, runPlace: low, inRun: count - run.countBefore };
+    return { run, runIndex: low, inRun: count - run.countBefore };
   }
 }

@@ -427,7 +427,7 @@ function mustPass(problem: CommandProblem | null): void {
 function decodePut(source: ByteReader): Put {
   const flags = decodeFlags(source, RETURN_PREVIOUS | HAS_LEASE | KEEP_VALUE);
   const lease = (flags & HAS_LEASE) === 0 ? null : decodeLease(source);
-  if (lease?.kind === "none") throw new MalformedError("a lease that is none");
+  if (lease?.kind === "none") throw new MalformedError("a put has the lease flag, but no lease");
   const { key, conditions, returnPrevious } = decodeChange(source, flags);
   const value = decodeValue(source, flags);
   // Object spread would double the decoding time.

@@ -265,7 +265,7 @@ export class SnapshotReader {
       const isOwn = (op & OWN_ORIGIN) !== 0;
       const { version, createRevision } = isOwn ? readOrigin(source, modRevision) : DERIVED;
       const lease = isMarked ? source.varint64() : undefined;
-      if (lease === 0) throw new MalformedError("a lease that is none");
+      if (lease === 0) throw new MalformedError("a put has the lease flag, but no lease");
       const stored = this.readValue(source);
       this.load.addChange({ key, stored, version, createRevision, modRevision, lease });
     } else {
