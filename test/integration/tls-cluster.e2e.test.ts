@@ -140,12 +140,13 @@ test("each client TLS misconfiguration gives a one-line error", async () => {
     [`https://localhost:${ports[4]}`, alice, /the server's certificate has expired: renew it/],
     [`https://localhost:${ports[6]}`, alice, /the server's certificate is not valid yet/],
   ];
-  const told = mistakes.map(async ([url, flags, line]) => {
+  const exitCodes = mistakes.map(async ([url, flags, line]) => {
     const { code, stderr } = await inProcess(["get", "k", "--endpoints", url, ...flags]);
-    expect([stderr.trim(), code]).toEqual([expect.stringMatching(line), expect.any(Number)]);
-    expect(stderr.trim().split("\n")).toHaveLength(1);
+    expect(stderr.trim().split("\n")).toEqual([expect.stringMatching(line)]);
+    return code;
   });
-  await Promise.all(told);
+  // The two mistakes with --key are usage errors. The others fail at the node.
+  expect(await Promise.all(exitCodes)).toEqual([3, 3, 3, 3, 3, 2, 2, 3, 3]);
 });
 
 /** Acts as a fake node, and resolves to the first bytes that it receives. */

@@ -1,5 +1,5 @@
 /** The outbox's limits and drop policy, and the backoff. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { Prng } from "../../support/prng.ts";
 import type { Message } from "../../../src/core/raft/message.ts";
 import type { Index, Term } from "../../../src/core/raft/types.ts";
@@ -96,22 +96,23 @@ describe("outbox", () => {
   });
 });
 
-test("the backoff doubles up to its limit, with jitter, and can be reset", async () => {
-  // The signal has already fired, so nothing waits. The bounds passed to `below` show the delays.
-  const bounds: number[] = [];
-  const random = {
-    below: (bound: number) => {
-      bounds.push(bound);
-      return new Prng("x").below(bound);
-    },
+test.each([
+  ["shortest", () => 0, [5, 10, 20, 40, 50, 50]],
+  ["longest", (bound: number) => bound - 1, [10, 20, 40, 80, 100, 100]],
+])("the %s backoff doubles up to its limit, and can be reset", async (_, below, delays) => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const backoff = new Backoff({ minMs: 10, maxMs: 100, random: { below } });
+  const nextDelay = async () => {
+    const start = Date.now();
+    const waited = backoff.wait(new AbortController().signal);
+    vi.advanceTimersToNextTimer();
+    await waited;
+    return Date.now() - start;
   };
-  const backoff = new Backoff({ minMs: 10, maxMs: 100, random });
-  const fired = AbortSignal.abort();
-  for (let i = 0; i < 6; i++) await backoff.wait(fired);
-  expect(bounds).toEqual([6, 11, 21, 41, 51, 51]);
+  for (const delay of delays) expect(await nextDelay()).toBe(delay);
   backoff.reset();
-  await backoff.wait(fired);
-  expect(bounds.at(-1)).toBe(6);
+  expect(await nextDelay()).toBe(delays[0]);
 });
 
 test("the backoff delay ends early if its signal is aborted", async () => {
