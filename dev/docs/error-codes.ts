@@ -76,12 +76,16 @@ const MEANINGS: Readonly<Record<Code, string>> = {
   NO_SPACE: "The quota, a prefix quota or a disk is full, or an operator raised a NOSPACE alarm.",
 };
 
+/** A request for a lock is safe to repeat, even if its outcome is unknown. */
+const RETRYABLE_FOR_LOCKS = new Set<Code>(["COMMIT_TIMEOUT", "FORWARD_FAILED"]);
+
 export function errorCodes(): string {
   const rows = (Object.keys(MEANINGS) as Code[])
     .sort((a, b) => STATUS_CODES[a] - STATUS_CODES[b])
     .map((name) => {
       const error = isErrorCode(name) ? new ServiceError(name, "") : new HttpError(name, "");
-      const retryable = error.retryable ? "yes" : "no";
+      const usual = error.retryable ? "yes" : "no";
+      const retryable = RETRYABLE_FOR_LOCKS.has(name) ? "for lock waiters" : usual;
       return [code(name), `${STATUS_CODES[name]}`, code(error.outcome), retryable, MEANINGS[name]];
     });
   return table(["Code", "Status", "Outcome", "Retryable", "Meaning"], rows);
