@@ -1,7 +1,7 @@
 /** Records the state that all modules of a process share, and compares two records. */
 
 // An `import` of node:http would load the `fetch` of Node.js.
-const builtin = process.getBuiltinModule;
+const builtin = process.getBuiltinModule.bind(process);
 const MODULES = ["buffer", "crypto", "dns", "events", "http", "https", "net", "stream", "tls"];
 /** Even reading the descriptor of one of these can load `fetch`, which sets its dispatcher. */
 const LOADS_FETCH =
