@@ -16,14 +16,16 @@ is_ready() {
   [[ $kind = https && (-n $QUORATE_CERT_FILE || $QUORATE_AUTO_TLS = true) ]] && return
   printf 'GET /readyz HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n' >&3
   read -r _ status _ <&3
-  [[ $status = 200 ]]
+  [[ $status = 200 ]] && return
+  cat <&3 >&2
+  return 1
 }
 
 # Each node publishes its address as a socket name: see src/server/process/health-target.ts.
 problem="no node listens in this container"
 while read -r _name _pid kind address; do
   is_ready "$kind" "$address" && exit 0
-  problem="the node at $address is not ready"
+  problem="the readiness check failed"
 done < <(grep -aF " @quorate:$(readlink /proc/self/ns/mnt) " /proc/net/unix | cut -d @ -f 2-)
 echo "$problem" >&2
 exit 1

@@ -45,7 +45,7 @@ test.for(MODES)("a node warns if $setting may not fit", async ({ command, settin
     QUORATE_CLIENT_CONNECTIONS: "1000000",
     QUORATE_REQUEST_MEMORY_BYTES: "100MB",
   });
-  expect(log()).toMatch(new RegExp(`${setting} and \\S+ may need`));
+  expect(log()).toMatch(new RegExp(`${setting}, \\S+ may need`));
   const metrics = await (await fetch(`${url.href}metrics`)).text();
   expect(metrics).toContain("quorate_request_memory_limit_bytes 100000000");
 });

@@ -91,21 +91,25 @@ export function maxClientConnections(hasTls: boolean, bytes = availableBytes()):
 
 type MemoryPart = "requests" | "pendingWrites" | "log" | "results" | "oldState" | "backup";
 
-/** The limits in effect. A setting replaces its own allowances, and shrinks no other. */
+/** The limits in effect. Allowances without a setting grow with the one that they serve. */
 export function memoryLimits(
   config: Config,
   bytes = availableBytes(),
 ): Record<MemoryPart | "clientConnections", number> {
-  const { clientConnections, requestMemoryBytes: requests, logMemoryBytes: log } = config;
   const usual = memoryAllowances(bytes);
   const fitting = maxClientConnections(portsWithTls(config).clients, bytes);
+  const requests = config.requestMemoryBytes ?? usual.requests;
+  const log = config.logMemoryBytes ?? usual.log;
+  const moreRequests = Math.max(requests - usual.requests, 0);
+  const moreLog = Math.max(log - usual.log, 0);
   return {
-    clientConnections: clientConnections ?? Math.min(fitting, clientServerLimits.connectionsMax),
-    requests: requests ?? usual.requests,
-    pendingWrites: requests === null ? usual.pendingWrites : requests / 4,
-    log: log ?? usual.log,
-    results: log === null ? usual.results : Math.min(log / 2, RESULTS_BYTES_MAX),
-    oldState: log === null ? usual.oldState : Math.min(log / 4, OLD_STATE_BYTES_MAX),
+    clientConnections:
+      config.clientConnections ?? Math.min(fitting, clientServerLimits.connectionsMax),
+    requests,
+    pendingWrites: usual.pendingWrites + moreRequests / 4,
+    log,
+    results: Math.min(usual.results + moreLog, RESULTS_BYTES_MAX),
+    oldState: Math.min(usual.oldState + moreLog / 2, OLD_STATE_BYTES_MAX),
     backup: config.backupMemoryBytes ?? usual.backup,
   };
 }
@@ -121,7 +125,7 @@ export function raisedLimitsWarning(config: Config, bytes = availableBytes()): s
   if (excess <= 0) return null;
   const flags = LIMIT_SETTINGS.filter((key) => config[key] !== null).map(flagOf);
   return (
-    `--${flags.join(" and --")} may need ${Math.ceil(excess / MIB)} MiB more memory than this ` +
+    `--${flags.join(", --")} may need ${Math.ceil(excess / MIB)} MiB more memory than this ` +
     "node has: it can run out of memory if it reaches its quota and its other limits together"
   );
 }

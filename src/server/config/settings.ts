@@ -58,8 +58,8 @@ function names(help: string) {
 }
 
 /** Defines a setting that replaces one of the allowances in memory.ts. */
-function memoryPart(help: string) {
-  const parse = byteSize(16 * 1024 * 1024, 1024 ** 4);
+function memoryPart(help: string, mibMin = 16) {
+  const parse = byteSize(mibMin * 1024 * 1024, 1024 ** 4);
   return { value: "bytes", help, byDefault: "depends on the memory", parse, unset: null } as const;
 }
 
@@ -285,7 +285,10 @@ export const settings = {
   logMemoryBytes: memoryPart(
     "The memory for the Raft log, above which writes wait for a snapshot.",
   ),
-  backupMemoryBytes: memoryPart("The memory for data that is replaced during a scheduled backup."),
+  backupMemoryBytes: memoryPart(
+    "The memory for data that is replaced during a scheduled backup.",
+    4,
+  ),
   valueBytes: {
     value: "bytes",
     help: "The maximum size of a value.",

@@ -37,7 +37,9 @@ test.for([256, 512, 640, 1_024, 2_048, 4_096])(
       logMemoryBytes: old.log,
       backupMemoryBytes: old.backup,
     };
-    expect(memoryLimits(settings, mib * MIB)).toEqual(old);
+    for (const [name, limit] of Object.entries(memoryLimits(settings, mib * MIB))) {
+      expect(limit, name).toBeGreaterThanOrEqual(old[name]);
+    }
     expect(raisedLimitsWarning(settings, mib * MIB)).toContain("--client-connections");
   },
 );
@@ -52,6 +54,7 @@ test("the default number of connections follows the memory and TLS, without a wa
 
 test.for([
   [{ clientConnections: 8_382 }, null],
+  [{ logMemoryBytes: 133 * MIB, requestMemoryBytes: 128 * MIB }, null],
   [{ clientConnections: 12_288 }, /--client-connections may need 96 MiB more/],
   [{ clientConnections: 1_000, logMemoryBytes: 200 * MIB }, null],
   [{ requestMemoryBytes: 256 * MIB }, /--request-memory-bytes may need 160 MiB more/],

@@ -1,5 +1,5 @@
 /** Every flag of etcd 3.4 to 3.7, and what `quorate etcd` does with it. */
-import type { SettingKey } from "../settings.ts";
+import { flagOf, type SettingKey, settingsByFlag, variableOf } from "../settings.ts";
 
 /** A `number` is a Go integer, and a `duration` a Go duration. */
 export type FlagType = "text" | "bool" | "number" | "duration";
@@ -272,4 +272,13 @@ export function isObsolete(name: string): boolean {
 /** The environment variable of a flag. */
 export function etcdVariableOf(name: string): string {
   return `ETCD_${name.replaceAll("-", "_").toUpperCase()}`;
+}
+
+/** The flag or variable with which `quorate etcd` takes a flag of `quorate serve`. */
+export function etcdNameOf(name: string): string {
+  if (etcdFlags.has(name) || !settingsByFlag.has(name)) return `--${name}`;
+  const found = [...etcdFlags].find(([, flag]) => {
+    return flag.use === "mapped" && flag.setting !== null && flagOf(flag.setting) === name;
+  });
+  return found === undefined ? variableOf(name) : `--${found[0]}`;
 }

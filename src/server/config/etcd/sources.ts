@@ -2,7 +2,8 @@
 import { trimEnvValue } from "../../../lib/text.nodejs.ts";
 import { nearestName, parseBoolean, parseDuration } from "../../../lib/parse.ts";
 import { ConfigError, type RawSetting, invalidValue } from "../config.ts";
-import { etcdFlags, etcdVariableOf, type FlagType, isObsolete } from "./flags.ts";
+import { settingsByFlag } from "../settings.ts";
+import { etcdFlags, etcdNameOf, etcdVariableOf, type FlagType, isObsolete } from "./flags.ts";
 
 /** A setting that etcd has only in the file. */
 export const CLIENT_ALLOWED_CN = "client-cert-allowed-cn";
@@ -66,7 +67,9 @@ export function parseArguments(args: readonly string[]): ReadonlyMap<string, Raw
     if (name === "h" || name === "help") return null;
     const flag = etcdFlags.get(name);
     if (flag === undefined) {
-      const advice = `did you mean --${nearestName(name, etcdFlags.keys())}?`;
+      const advice = settingsByFlag.has(name)
+        ? `use ${etcdNameOf(name)}`
+        : `did you mean --${nearestName(name, etcdFlags.keys())}?`;
       throw new ConfigError(`flag provided but not defined: -${name}: ${advice}`);
     }
     const text = inline ?? (flag.type === "bool" || isObsolete(name) ? "true" : rest.shift());

@@ -8,9 +8,9 @@ import { readTextFile, trimEnvValue } from "../../../lib/text.nodejs.ts";
 import { UNIT_MS } from "../../../lib/parse.ts";
 import { ETCD_BEHAVIOR } from "../compatibility.ts";
 import { type Config, ConfigError, configFrom, type RawSetting, invalidValue } from "../config.ts";
-import { flagOf, type SettingKey, settingKeys, settingsByFlag, variableOf } from "../settings.ts";
+import { flagOf, type SettingKey, settingKeys, variableOf } from "../settings.ts";
 import { translateAddresses } from "./addresses.ts";
-import { DIRECTLY_MAPPED_FLAGS, etcdFlags } from "./flags.ts";
+import { DIRECTLY_MAPPED_FLAGS, etcdFlags, etcdNameOf } from "./flags.ts";
 import { translateLog } from "./logging.ts";
 import { translateSecurity } from "./security.ts";
 import {
@@ -89,14 +89,7 @@ export function translate(input: EtcdInput, env: Environment): TranslationResult
 export function withEtcdFlags(message: string): string {
   const existing = "--initial-cluster-state existing and all members in --initial-cluster";
   const joining = message.replace(/--join <[^>]*>/g, existing);
-  return joining.replace(/--([a-z][a-z\d-]*)/g, (whole, name: string) => {
-    if (etcdFlags.has(name)) return whole;
-    const found = [...etcdFlags].find(([, flag]) => {
-      return flag.use === "mapped" && flag.setting !== null && flagOf(flag.setting) === name;
-    });
-    if (found !== undefined) return `--${found[0]}`;
-    return settingsByFlag.has(name) ? variableOf(name) : whole;
-  });
+  return joining.replace(/--([a-z][a-z\d-]*)/g, (_flag, name: string) => etcdNameOf(name));
 }
 
 /** Adapts advice to the flags of the mode that the node runs in. */

@@ -147,6 +147,8 @@ test.each([
 });
 
 test.each([
+  ["--client-connections=9", "-client-connections: use QUORATE_CLIENT_CONNECTIONS"],
+  ["--quota-bytes=9", "-quota-bytes: use --quota-backend-bytes"],
   ["--client-cert-auht", "not defined: -client-cert-auht: did you mean --client-cert-auth?"],
   ["--client-cert-auth true", "write a boolean as --flag=true"],
   ["--name", "flag needs an argument: -name"],
