@@ -1,5 +1,6 @@
 /** Runs the load programs: etcd's `benchmark`, and the one in `load/`. */
 import { execFile } from "node:child_process";
+import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { KEY, type ServerCluster } from "./cluster.ts";
 import { programOf } from "./programs.ts";
@@ -19,9 +20,11 @@ export interface Measured {
   readonly cpu: number;
 }
 
-interface Counted extends Omit<Measured, "cpu"> {
-  readonly count: number;
-}
+/** The median times of a light load, and the CPU time of all servers per request, in ms. */
+type LightTimes = Readonly<Record<"put" | "read" | "event" | "requestCpu", number>>;
+
+/** What a load program reports: its figures, and the number of operations. */
+type Counted<Figures> = Figures & { readonly count: number };
 
 const ONE_NODE_WORKS = [
   "write",
@@ -59,9 +62,33 @@ async function endpointsOf(cluster: ServerCluster, { work, isAtFollower }: Load)
 }
 
 export async function runLoad(cluster: ServerCluster, load: Load): Promise<Measured> {
-  const { work, clients, seconds, flags = [] } = load;
+  return runAt<Omit<Measured, "cpu">>(cluster, await endpointsOf(cluster, load), load);
+}
+
+const LIGHT = { work: "light", clients: 15, seconds: 15 } as const;
+/** Keeps the compilation and garbage collection after the warm-up out of the CPU time. */
+const WARM_UP_PAUSE_MS = 2_000;
+
+/** Puts at the leader, and reads and watches at a follower. Throws if the leader changes. */
+export async function runLightLoad(cluster: ServerCluster, nodes: "new" | "warm"): Promise<LightTimes> {
+  const leader = await cluster.leader();
+  const endpoints = [leader, cluster.after(leader)].map((at) => cluster.urls[at]).join(",");
+  if (nodes === "warm") {
+    await runAt(cluster, endpoints, { ...LIGHT, work: "warm-up" });
+    await sleep(WARM_UP_PAUSE_MS);
+  }
+  const { cpu, ...times } = await runAt<Omit<LightTimes, "requestCpu">>(cluster, endpoints, LIGHT);
+  if ((await cluster.leader()) !== leader) throw new Error("the leader changed during the load");
+  return { ...times, requestCpu: cpu / 1_000 };
+}
+
+function runAt<Figures>(
+  cluster: ServerCluster,
+  endpoints: string,
+  { work, clients, seconds, flags = [] }: Omit<Load, "work"> & { readonly work: string },
+) {
   const args = [
-    `--endpoints=${await endpointsOf(cluster, load)}`,
+    `--endpoints=${endpoints}`,
     `--clients=${clients}`,
     `--duration=${seconds}s`,
     `--api=${cluster.kind.name}`,
@@ -71,7 +98,7 @@ export async function runLoad(cluster: ServerCluster, load: Load): Promise<Measu
     work,
   ];
   return measured(cluster, async () => {
-    return JSON.parse((await run(programOf("load"), args)).stdout) as Counted;
+    return JSON.parse((await run(programOf("load"), args)).stdout) as Counted<Figures>;
   });
 }
 
@@ -106,7 +133,7 @@ export async function runBenchmark(
   });
 }
 
-async function measured(cluster: ServerCluster, work: () => Promise<Counted>): Promise<Measured> {
+async function measured<Figures>(cluster: ServerCluster, work: () => Promise<Counted<Figures>>) {
   const { cpuSeconds } = cluster;
   const { count, ...figures } = await work();
   const cpu = ((cluster.cpuSeconds - cpuSeconds) * 1e6) / count;

@@ -22,6 +22,10 @@ const FORMATS = {
   time: { label: "", unit: "ms" },
   memory: { label: "", unit: "MiB" },
   idle: { label: "", unit: "%" },
+  put: { label: ": put", unit: "ms" },
+  read: { label: ": read", unit: "ms" },
+  event: { label: ": watch event", unit: "ms" },
+  requestCpu: { label: ": CPU per request", unit: "ms" },
 } as const;
 
 /** Rounds differ by a tenth or more, so a third digit would be noise. */

@@ -1,7 +1,7 @@
 /** What `make bench-etcd` measures, and the goals. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ServerCluster } from "./cluster.ts";
-import { type Benchmark, type Load, runBenchmark, runLoad } from "./loads.ts";
+import { type Benchmark, type Load, runBenchmark, runLightLoad, runLoad } from "./loads.ts";
 import { compactedMiB, failoverMs, idlePercent, restartMs } from "./states.ts";
 
 const SECONDS = Number(process.env["SECONDS"] ?? 2);
@@ -13,7 +13,7 @@ export const KEYS_SECONDS = Number(process.env["KEYS_SECONDS"] ?? 60);
 const WATCH_SECONDS = Math.max(SECONDS, 5);
 
 export type Figure =
-  "rate" | "cpu" | "p50" | "p99" | "p999" | "longest" | "time" | "memory" | "idle";
+  "rate" | "cpu" | "p50" | "p99" | "p999" | "longest" | "time" | "memory" | "idle" | "put" | "read" | "event" | "requestCpu";
 export type Figures = Partial<Record<Figure, number>>;
 type Measure = (cluster: ServerCluster) => Promise<Figures>;
 
@@ -166,6 +166,18 @@ const NEW_CLUSTER: Stage = {
   ]),
 };
 
+function light(nodes: "new" | "warm", goal: number | null): Scenario {
+  const goals = { put: goal, read: goal, event: goal, requestCpu: goal };
+  return scenario(`Light, ${nodes} nodes`, (cluster) => runLightLoad(cluster, nodes), goals);
+}
+
+/** Most clusters get a few requests a second, so V8 optimizes their code late. */
+const LIGHT: Stage = {
+  name: "light load",
+  isFresh: true,
+  scenarios: [light("new", null), light("warm", 1.5)],
+};
+
 const LARGE: Stage = {
   name: "large data",
   isFresh: true,
@@ -240,6 +252,7 @@ export const STAGES: readonly Stage[] = [
   SMALL,
   HTTP,
   NEW_CLUSTER,
+  LIGHT,
   MUTUAL_TLS,
   DISTANCE,
   FAILOVER,

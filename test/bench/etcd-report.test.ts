@@ -53,3 +53,17 @@ test("goals compare Quorate with etcd only", () => {
     "missed: HTTP: POST, 64 clients: p99 is 2.00 times etcd's, goal 1.5",
   ]);
 });
+
+test("a light load has rows for a put, a read, a watch event and the CPU time", () => {
+  const quorate = [{ put: 4, read: 1, event: 6, requestCpu: 8 }];
+  const etcd = [{ put: 2, read: 2, event: 2, requestCpu: 2 }];
+  const table = tablesOf(resultsOf(/^Light/).map((result) => ({ ...result, quorate, etcd })));
+  expect(table.split("\n").slice(2)).toEqual(
+    ["new", "warm"].flatMap((state) => [
+      `|Light, ${state} nodes: put|4 ms|2 ms|2.00 (2.00 to 2.00)|`,
+      `|Light, ${state} nodes: read|1 ms|2 ms|0.50 (0.50 to 0.50)|`,
+      `|Light, ${state} nodes: watch event|6 ms|2 ms|3.00 (3.00 to 3.00)|`,
+      `|Light, ${state} nodes: CPU per request|8 ms|2 ms|4.00 (4.00 to 4.00)|`,
+    ]),
+  );
+});

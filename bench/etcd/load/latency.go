@@ -36,19 +36,26 @@ func pacedRequests(request etcd.Op) func() {
 	}
 }
 
+// timestamp returns the current time as the value for a put.
+func (r *run) timestamp() string {
+	return string(binary.BigEndian.AppendUint64(nil, uint64(time.Since(r.start))))
+}
+
+// recordDelay records the age of the timestamp in an event.
+func (r *run) recordDelay(event *etcd.Event) {
+	r.record(time.Since(r.start) - time.Duration(binary.BigEndian.Uint64(event.Kv.Value)))
+}
+
 // watchDelay measures the time from sending a put to its event, for a watch on every node.
 func watchDelay() {
 	const key = "watch-delay"
 	servers, run := connect(), newRun()
-	watchers := &audience{onEvent: func(event *etcd.Event) {
-		run.record(time.Since(run.start) - time.Duration(binary.BigEndian.Uint64(event.Kv.Value)))
-	}}
+	watchers := &audience{onEvent: run.recordDelay}
 	for _, server := range servers {
 		watchers.watch(server, key)
 	}
 	watchers.await(paced(servers, float64(*clients), func(server *etcd.Client) {
-		sent := binary.BigEndian.AppendUint64(nil, uint64(time.Since(run.start)))
-		_, err := server.Put(ctx, key, string(sent))
+		_, err := server.Put(ctx, key, run.timestamp())
 		check(err)
 	}))
 	run.print(1)

@@ -31,7 +31,7 @@ var loads = map[string]func(){
 	"create": createObjects, "update": updateWatched, "list": listPages, "mixed": updateBesideLists,
 	"fan-out": fanOut, "write": writeByHTTP, "read": readByHTTP, "guess": guessPasswords,
 	"watch-delay": watchDelay, "steady": steady, "crowd": crowd, "arrive": arriveAtBusyNode,
-	"burst": burst, "trickle": trickle, "hold-leases": holdLeases,
+	"burst": burst, "trickle": trickle, "hold-leases": holdLeases, "light": light, "warm-up": warmUp,
 	"fill-keys": fillKeys, "overwrite-keys": overwriteKeys, "first-calls": firstCalls,
 	"paced-put":   pacedRequests(etcd.OpPut("paced", smallValue)),
 	"paced-range": pacedRequests(etcd.OpGet("paced")),
@@ -111,16 +111,19 @@ func (r *run) repeat(count int, request func(client int)) {
 	})
 }
 
+// ms returns a quantile of the latencies, in milliseconds.
+func (r *run) ms(permille int) float64 {
+	slices.Sort(r.latencies)
+	return r.latencies[min(len(r.latencies)*permille/1000, len(r.latencies)-1)].Seconds() * 1000
+}
+
 // print outputs the results, counting each request as the given number of operations.
 func (r *run) print(operations int) {
 	count := operations * len(r.latencies)
 	rate := float64(count) / time.Since(r.start).Seconds()
-	slices.Sort(r.latencies)
-	ms := func(permille int) float64 {
-		return r.latencies[min(len(r.latencies)*permille/1000, len(r.latencies)-1)].Seconds() * 1000
-	}
 	figures := map[string]any{
-		"count": count, "rate": rate, "p50": ms(500), "p99": ms(990), "p999": ms(999), "longest": ms(1000),
+		"count": count, "rate": rate,
+		"p50": r.ms(500), "p99": r.ms(990), "p999": r.ms(999), "longest": r.ms(1000),
 	}
 	check(json.NewEncoder(os.Stdout).Encode(figures))
 }
