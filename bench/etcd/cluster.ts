@@ -30,6 +30,7 @@ interface NodeOptions {
   /** Where the node listens for peers, which differs from their URL if there is a proxy. */
   readonly peerPort: number;
   readonly folder: string;
+  readonly electionMs: number | null;
 }
 
 /** What differs between the servers. */
@@ -59,6 +60,8 @@ export interface ClusterOptions {
   readonly tls?: Certificates | null;
   /** The delay between nodes. */
   readonly roundTripMs?: number;
+  /** The election timeout of Quorate or etcd. Without it, each has its own default. */
+  readonly electionMs?: number | null;
   /** Routes peer traffic through proxies that can drop it. Excludes `roundTripMs`. */
   readonly isPartitionable?: boolean;
   /** If set, peers have names in this domain, which must resolve to 127.0.0.1. */
@@ -69,8 +72,8 @@ export interface ClusterOptions {
 
 const peersOf = (urls: readonly string[]) => urls.map((url, at) => `n${at}=${url}`).join(",");
 
-const flagsOf = (flags: Readonly<Record<string, string>>) =>
-  Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value]);
+const flagsOf = (flags: Readonly<Record<string, string | number | null>>) =>
+  Object.entries(flags).flatMap(([name, value]) => value === null ? [] : [`--${name}`, `${value}`]);
 
 const ETCD_PROBES: Probes = {
   readyPath: "/readyz?verbose",
@@ -82,7 +85,7 @@ const ETCD_PROBES: Probes = {
 export const QUORATE: ServerKind = {
   name: "quorate",
   probes: ETCD_PROBES,
-  command: ({ at, port, peerUrls, peerPort, folder }) => {
+  command: ({ at, port, peerUrls, peerPort, folder, electionMs }) => {
     const flags = {
       name: `n${at}`,
       "data-dir": folder,
@@ -90,6 +93,7 @@ export const QUORATE: ServerKind = {
       "peer-listen": `127.0.0.1:${peerPort}`,
       "initial-cluster": peersOf(peerUrls),
       "log-level": "error",
+      "election-ms": electionMs,
     };
     return [process.execPath, QUORATE_PROGRAM, "serve", ...flagsOf(flags)];
   },
@@ -98,7 +102,7 @@ export const QUORATE: ServerKind = {
 export const ETCD: ServerKind = {
   name: "etcd",
   probes: ETCD_PROBES,
-  command: ({ at, port, peerUrls, peerPort, folder }) => {
+  command: ({ at, port, peerUrls, peerPort, folder, electionMs }) => {
     const client = `http://127.0.0.1:${port + at}`;
     const flags = {
       name: `n${at}`,
@@ -111,6 +115,7 @@ export const ETCD: ServerKind = {
       "quota-backend-bytes": String(8 * 2 ** 30),
       // Each readiness check during an election would log an error.
       "log-level": "fatal",
+      "election-timeout": electionMs,
     };
     return [programOf("etcd"), ...flagsOf(flags)];
   },
@@ -126,6 +131,7 @@ export class ServerCluster {
   /** The `Authorization` header for HTTP loads, or empty for none. */
   authorization = "";
   readonly #port: number;
+  readonly #electionMs: number | null;
   readonly #tls: Certificates | null;
   readonly #agent: Agent;
   readonly #folder = mkdtempSync(join(ROOT, ".bench-"));
@@ -142,6 +148,7 @@ export class ServerCluster {
     this.#agent = new Agent({ connect: tls?.clientOptions ?? {}, allowH2: false });
     this.kind = kind;
     this.#port = port;
+    this.#electionMs = options.electionMs ?? null;
     this.#dataDirs = options.dataDirs ?? NODES.map((at) => join(this.#folder, `n${at}`));
     this.urls = NODES.map((at) => `${scheme}://127.0.0.1:${port + at}`);
     const delayed = roundTripMs > 0 ? NODES : [];
@@ -158,7 +165,8 @@ export class ServerCluster {
     const port = this.#port;
     const peerPort = port + at + (this.#proxies.length + this.#links.length > 0 ? 10 : 5);
     const peerUrls = this.#peerUrls;
-    const [program = "", ...plain] = this.kind.command({ at, port, peerUrls, peerPort, folder });
+    const node = { at, port, peerUrls, peerPort, folder, electionMs: this.#electionMs };
+    const [program = "", ...plain] = this.kind.command(node);
     const secure = () => plain.map((word) => word.replaceAll("http:", "https:"));
     const args = this.#tls === null ? plain : [...secure(), ...this.#tls.serverFlags(`n${at}`)];
     this.#children[at] = spawn(program, args, { stdio: ["ignore", STDERR, STDERR] });

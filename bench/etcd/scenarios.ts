@@ -32,6 +32,8 @@ export interface Stage {
   readonly hasTls?: boolean;
   /** The delay between nodes. */
   readonly roundTripMs?: number;
+  /** Replaces the default election timeouts, which differ. */
+  readonly electionMs?: number;
   /** Whether each round starts with empty clusters, and no round warms them up. */
   readonly isFresh?: boolean;
   /** Each round runs these in order. */
@@ -234,9 +236,16 @@ const DISTANCE: Stage = {
 const idle: Measure = async (cluster) => ({ idle: await idlePercent(cluster) });
 const failover: Measure = async (cluster) => ({ time: await failoverMs(cluster) });
 
-const FAILOVER: Stage = {
-  name: "failover",
-  scenarios: [scenario("Failover", failover, { time: null })],
+/** With this timeout, both servers send a heartbeat every 100 ms. */
+const EQUAL_FAILOVER: Stage = {
+  name: "failover at equal timeouts",
+  electionMs: 1_000,
+  scenarios: [scenario("Failover, equal timeouts", failover, { time: null })],
+};
+
+const DEFAULT_FAILOVER: Stage = {
+  name: "failover at default timeouts",
+  scenarios: [scenario("Failover, default timeouts", failover, { time: null })],
 };
 
 const AT_REST: Stage = {
@@ -255,7 +264,8 @@ export const STAGES: readonly Stage[] = [
   LIGHT,
   MUTUAL_TLS,
   DISTANCE,
-  FAILOVER,
+  EQUAL_FAILOVER,
+  DEFAULT_FAILOVER,
   AT_REST,
   MANY_KEYS,
   LARGE,
