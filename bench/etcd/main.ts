@@ -14,7 +14,7 @@ import { ratiosIn } from "../../dev/docs/ratios.ts";
 import { until } from "../../test/support/until.ts";
 import { ETCD, QUORATE, ServerCluster, type ServerKind } from "./cluster.ts";
 import { CONSUL } from "./consul.ts";
-import { isInstalled, prepareAll } from "./programs.ts";
+import { isInstalled, prepareAll, serverVersions } from "./programs.ts";
 import { missedGoals, type Result, tablesOf } from "./report.ts";
 import { type Figures, type Scenario, type Stage, STAGES } from "./scenarios.ts";
 import { Certificates } from "./tls.ts";
@@ -132,6 +132,7 @@ const stages = STAGES.map((stage) => {
 if (stages.length === 0) throw new Error(`no scenario matches ONLY=${ONLY.source}`);
 if (!(ROUNDS >= 3)) throw new Error("ROUNDS must be a number of at least 3");
 prepareAll();
+const versions = serverVersions();
 const results: Result[] = [];
 try {
   for (const stage of stages) {
@@ -145,7 +146,7 @@ try {
 } finally {
   // A failed stage does not discard the earlier ones.
   const tables = tablesOf(results);
-  console.log(tables);
+  console.log(`Versions: ${versions}.\n\n${tables}`);
   writeFileSync(PLOT_FILE, plotOf(ratiosIn(tables)));
   progress(`the plot is in ${PLOT_FILE}`);
   for (const line of missedGoals(results)) progress(line);

@@ -64,6 +64,21 @@ export function prepareAll(
   execFileSync(process.execPath, [join(ROOT, "dev/build/main.ts")], { stdio: "inherit" });
 }
 
+/** Asks the servers for their versions, because an installed etcd can differ from `VERSION`. */
+export function serverVersions(): string {
+  const versions = [
+    `Quorate ${versionOf(process.execPath, QUORATE_PROGRAM)} on Node.js ${process.versions.node}`,
+    `etcd ${versionOf(programOf("etcd"))}`,
+    ...(isInstalled("consul") ? [`Consul ${versionOf("consul")}`] : []),
+  ];
+  return versions.join(", ");
+}
+
+function versionOf(program: string, ...args: readonly string[]): string {
+  const output = execFileSync(program, [...args, "--version"], { encoding: "utf8" });
+  return /\d+\.\d+\.\S+/.exec(output)?.[0] ?? "of an unknown version";
+}
+
 export function isInstalled(name: string): boolean {
   return search(name) !== null;
 }
