@@ -1,16 +1,34 @@
 /** The plot of the benchmarks' ratios. */
 import { expect, test } from "vitest";
+import { tablesOf } from "../../bench/etcd/report.ts";
+import { STAGES } from "../../bench/etcd/scenarios.ts";
 import { plotOf } from "../../dev/docs/ratio-plot.ts";
+import { SUMMARY_ROWS, summaryOf } from "../../dev/docs/ratio-summary.ts";
 import { ratiosIn } from "../../dev/docs/ratios.ts";
 import { textOf } from "./manual.ts";
 
 const tableOf = (row: string): string => `|Figure|Ratio|\n|---|--:|\n|${row}|`;
 
-test("the committed plot shows the tables of docs/BENCHMARKS.md", () => {
+test("the committed plots show the tables of docs/BENCHMARKS.md", () => {
   const page = textOf("docs/BENCHMARKS.md");
   const ratios = ratiosIn(page);
   expect(ratios.length).toBeGreaterThanOrEqual([...page.matchAll(/\d to [\d.]+\)/g)].length);
   expect(textOf("docs/images/ratios.svg"), "run: npm run docs").toBe(plotOf(ratios));
+  const summary = plotOf(summaryOf(ratios));
+  expect(textOf("docs/images/ratios-summary.svg"), "run: npm run docs").toBe(summary);
+});
+
+test("the benchmarks give each row of the README's plot once", () => {
+  const results = STAGES.flatMap((stage) =>
+    stage.scenarios.map((scenario) => {
+      const figures = ["cpu", ...Object.keys(scenario.goals)];
+      const rounds = [Object.fromEntries(figures.map((figure) => [figure, 1]))];
+      return { stage, scenario, quorate: rounds, etcd: rounds, consul: [] };
+    }),
+  );
+  const [, diskWear] = textOf("docs/BENCHMARKS.md").split("## Disk wear");
+  const summary = summaryOf(ratiosIn(tablesOf(results) + diskWear));
+  expect(summary.map(({ name }) => name)).toEqual(SUMMARY_ROWS);
 });
 
 test("a table of rates gives ratios of rate and CPU time, but none to Consul", () => {
