@@ -73,7 +73,9 @@ export interface ClusterOptions {
 const peersOf = (urls: readonly string[]) => urls.map((url, at) => `n${at}=${url}`).join(",");
 
 const flagsOf = (flags: Readonly<Record<string, string | number | null>>) =>
-  Object.entries(flags).flatMap(([name, value]) => value === null ? [] : [`--${name}`, `${value}`]);
+  Object.entries(flags).flatMap(([name, value]) =>
+    value === null ? [] : [`--${name}`, `${value}`],
+  );
 
 const ETCD_PROBES: Probes = {
   readyPath: "/readyz?verbose",

@@ -70,7 +70,10 @@ const LIGHT = { work: "light", clients: 15, seconds: 15 } as const;
 const WARM_UP_PAUSE_MS = 2_000;
 
 /** Puts at the leader, and reads and watches at a follower. Throws if the leader changes. */
-export async function runLightLoad(cluster: ServerCluster, nodes: "new" | "warm"): Promise<LightTimes> {
+export async function runLightLoad(
+  cluster: ServerCluster,
+  nodes: "new" | "warm",
+): Promise<LightTimes> {
   const leader = await cluster.leader();
   const endpoints = [leader, cluster.after(leader)].map((at) => cluster.urls[at]).join(",");
   if (nodes === "warm") {

@@ -75,7 +75,11 @@ function kindsOf(stage: Stage): readonly ServerKind[] {
 
 /** Runs the rounds on one cluster of each server, after one more round that warms them up. */
 async function runInTurns(stage: Stage, tls: Certificates | null): Promise<readonly Sample[]> {
-  const options = { tls, roundTripMs: stage.roundTripMs ?? 0, electionMs: stage.electionMs ?? null };
+  const options = {
+    tls,
+    roundTripMs: stage.roundTripMs ?? 0,
+    electionMs: stage.electionMs ?? null,
+  };
   const clusters = kindsOf(stage).map(
     (kind, at) => new ServerCluster(kind, PORT + 20 * at, options),
   );

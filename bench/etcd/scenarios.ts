@@ -13,7 +13,19 @@ export const KEYS_SECONDS = Number(process.env["KEYS_SECONDS"] ?? 60);
 const WATCH_SECONDS = Math.max(SECONDS, 5);
 
 export type Figure =
-  "rate" | "cpu" | "p50" | "p99" | "p999" | "longest" | "time" | "memory" | "idle" | "put" | "read" | "event" | "requestCpu";
+  | "rate"
+  | "cpu"
+  | "p50"
+  | "p99"
+  | "p999"
+  | "longest"
+  | "time"
+  | "memory"
+  | "idle"
+  | "put"
+  | "read"
+  | "event"
+  | "requestCpu";
 export type Figures = Partial<Record<Figure, number>>;
 type Measure = (cluster: ServerCluster) => Promise<Figures>;
 

@@ -21,5 +21,7 @@ export const SUMMARY_ROWS: readonly string[] = [
 
 /** Leaves out CPU ratios, and rows that have no result. */
 export function summaryOf(ratios: readonly Ratio[]): readonly Ratio[] {
-  return SUMMARY_ROWS.flatMap((row) => ratios.filter(({ name, kind }) => name === row && kind !== "cpu"));
+  return SUMMARY_ROWS.flatMap((row) =>
+    ratios.filter(({ name, kind }) => name === row && kind !== "cpu"),
+  );
 }
