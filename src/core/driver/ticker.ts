@@ -7,6 +7,11 @@ import type { Raft } from "../raft/raft.ts";
  * That is less than any election timeout, and than the gap that the core takes for a pause.
  */
 const FOLLOWER_INTERVALS = 3;
+/**
+ * The intervals after a tick in which messages cause no further one. The jobs of a tick would delay
+ * a write in progress, so the follower then waits long enough for the next heartbeat.
+ */
+const RECENT_INTERVALS = { idle: 0.5, writing: 1.5 } as const;
 
 export interface TickerDeps {
   readonly raft: Raft;
@@ -61,9 +66,11 @@ export class Ticker {
    */
   step(now: Millis): void {
     const { raft, runtime } = this.#deps;
-    const { heardLeaderAt, role, options } = raft.core;
+    const { heardLeaderAt, role, options, log } = raft.core;
     const hearsLeader = role.kind === "follower" && heardLeaderAt === now;
-    const isRecent = this.#isTimerExtended && now - this.#tickedAt < options.tickMs / 2;
+    const recentMs =
+      options.tickMs * RECENT_INTERVALS[log.applied < log.lastIndex ? "writing" : "idle"];
+    const isRecent = this.#isTimerExtended && now - this.#tickedAt < recentMs;
     const isRegular =
       this.#isDue ||
       (hearsLeader && !isRecent) ||

@@ -1,5 +1,7 @@
 /** When the Raft core gets its ticks, in a simulated cluster. */
 import { expect, test, vi } from "vitest";
+import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
+import { put } from "../kv/fixtures.ts";
 import { ELECTION_MS } from "../../verify/sim/options.ts";
 import { ReliableCluster } from "../../verify/sim/reliable-cluster.ts";
 import { coreOf, leaderOf } from "../../verify/sim/sim-node.ts";
@@ -24,6 +26,28 @@ test("a follower ticks only when a message of the leader wakes it", async () => 
   await cluster.runFor(100 * core.options.tickMs);
   expect(silences.length).toBeGreaterThan(90);
   expect(new Set(silences)).toEqual(new Set([0]));
+});
+
+test("a write between two heartbeats causes no tick at a follower", async () => {
+  const { cluster, leader, core } = await started();
+  const { lastTickAt, options, log } = core;
+  await cluster.runUntil("a tick", ELECTION_MS, () => core.lastTickAt > lastTickAt);
+  await cluster.runFor(0.6 * options.tickMs);
+  const [tickedAt, index] = [core.lastTickAt, log.lastIndex];
+  leader.life.node.submit([encodeCommand(put("k", "v"))], () => {});
+  await cluster.runUntil("the append", ELECTION_MS, () => log.lastIndex > index);
+  expect(core.lastTickAt).toBe(tickedAt);
+});
+
+test("a follower keeps ticking during constant writes, and detects no pause", async () => {
+  const { cluster, leader, core } = await started();
+  const { mock } = vi.spyOn(core, "noteTick");
+  for (let write = 0; write < 400; write++) {
+    leader.life.node.submit([encodeCommand(put("k", "v"))], () => {});
+    await cluster.runFor(core.options.tickMs / 20);
+  }
+  expect(mock.results.length).toBeGreaterThanOrEqual(10);
+  expect(new Set(mock.results.map(({ value }) => value))).toEqual(new Set([0]));
 });
 
 test("a follower campaigns exactly at its election deadline", async () => {
