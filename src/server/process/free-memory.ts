@@ -26,6 +26,9 @@ export function freeMemory(
   garbageBytes: number,
   memory = { allocatedBytes, freeBytes, collectGarbage },
 ): FreeMemory {
+  // Reading V8's statistics delays a request, and a large allowance has room for several bursts.
+  const callsPerCheck = Math.max(1, Math.floor(garbageBytes / 2 / BURST_BYTES));
+  let calls = 0;
   let lowestBytes = 0;
   const has = (bytes: number): boolean => {
     const isFree = (): boolean => memory.freeBytes() >= bytes + garbageBytes;
@@ -34,6 +37,8 @@ export function freeMemory(
     return isFree();
   };
   const check = (): void => {
+    calls = (calls + 1) % callsPerCheck;
+    if (calls !== 0) return;
     const bytes = memory.allocatedBytes();
     lowestBytes = Math.min(lowestBytes, bytes);
     // A node whose memory is all in use would otherwise collect at every check.

@@ -4,10 +4,10 @@ import { freeMemory } from "../../../src/server/process/free-memory.ts";
 
 const MIB = 1024 * 1024;
 
-/** A process with 20 MiB for garbage. All sizes are in MiB. */
+/** A process with the default allowance for garbage. All sizes are in MiB. */
 function processOf(limit: number, live: number) {
   const seen = { allocated: live, peak: live, collections: 0 };
-  const free = freeMemory(20 * MIB, {
+  const free = freeMemory((4 + limit / 16) * MIB, {
     allocatedBytes: () => seen.allocated * MIB,
     freeBytes: () => (limit - seen.allocated) * MIB,
     collectGarbage() {
@@ -27,7 +27,9 @@ function processOf(limit: number, live: number) {
 }
 
 test.for([1, 7, 30, 60])("garbage in steps of %i MiB never fills the memory", (garbage) => {
-  expect(processOf(256, 150).work(500, garbage).peak).toBeLessThan(256);
+  for (let limit = 256; limit < 100_000; limit = Math.ceil(limit * 1.1)) {
+    expect(processOf(limit, limit * 0.6).work(limit, garbage).peak).toBeLessThan(limit);
+  }
 });
 
 test("a node with free memory leaves collections to V8", () => {
