@@ -10,8 +10,9 @@ const IMAGE = "quorate:test-health";
 const SERVE = "quorate serve --client-listen";
 const SOCKET = "--client-url http://localhost";
 const NO_QUORUM = "--initial-cluster n1=http://127.0.0.1:5001,n2=http://127.0.0.1:5002";
-const ENTRY_SCRIPT = `printf '#!/bin/sh\\nexport QUORATE_CLIENT_LISTEN=:6001\\nexec quorate serve' >/data/entry
-  chmod +x /data/entry; exec /data/entry`;
+const ENTRY_SCRIPT = `echo '#!/bin/sh
+  export QUORATE_CLIENT_LISTEN=:6001
+  exec quorate serve' >/data/entry; chmod +x /data/entry; exec /data/entry`;
 
 /** Starts a container, and waits for a line of its log. */
 async function start(command: string, options: readonly string[], line: string) {

@@ -86,10 +86,14 @@ async function securityWith(given: Record<string, string | Buffer>) {
 
 /** Starts a server that replies with the client's user name or the refusal. Returns its port. */
 async function serve(tls: TlsOptions): Promise<number> {
-  const start = createTlsAcceptor(tls, ["http/1.1"], (socket) => {
-    const verdict = tlsConnectionOf(socket)?.refusal?.text ?? commonNameOf(socket) ?? "anonymous";
-    socket.on("error", () => {}).end(verdict);
-  });
+  const start = createTlsAcceptor(
+    tls,
+    () => ["http/1.1"],
+    (socket) => {
+      const verdict = tlsConnectionOf(socket)?.refusal?.text ?? commonNameOf(socket) ?? "anonymous";
+      socket.on("error", () => {}).end(verdict);
+    },
+  );
   const server = createServer(start).listen(0, "127.0.0.1");
   onTestFinished(() => void server.close());
   await once(server, "listening");
