@@ -23,9 +23,9 @@ const KEYS = 200_000;
 const REWRITES = 2;
 
 /** Builds the program with other code in one of its functions for V8. */
-function replacing(from: RegExp, to: string): readonly Plugin[] {
+function replacing(from: RegExp, to: string, file = "garbage-collection.ts"): readonly Plugin[] {
   const transform = (code: string, id: string): string | null => {
-    if (!id.endsWith("/v8-flags.ts")) return null;
+    if (!id.endsWith(`/${file}`)) return null;
     assert.match(code, from);
     return code.replace(from, to);
   };
@@ -40,7 +40,7 @@ const MEMORY: Variants = {
     /function startCollection.*/,
     "$& return collectGarbage();",
   ),
-  "without growth flags": replacing(/function gcFlags.*/, "$& return [];"),
+  "without growth flags": replacing(/function gcFlags.*/, "$& return [];", "v8-flags.ts"),
 };
 
 /** On SIGURG, the node collects, and saves the longest CPU time between two ticks of a timer. */
@@ -55,7 +55,7 @@ function timing(collect: string): readonly Plugin[] {
       process.getBuiltinModule("fs").writeFileSync(process.argv[1] + ".pause", String(longest));
     }, 3000);
   });`;
-  return replacing(/function setV8Flags.*/, `$& ${listener}`);
+  return replacing(/$/, listener);
 }
 
 const PAUSE: Variants = {

@@ -29,7 +29,7 @@ import { Prng } from "../lib/random.ts";
 import type { CurrentConfiguration } from "../core/driver/node.ts";
 import { openOrRepair, type RepairResult, type RepairOptions } from "../core/driver/repair.ts";
 import type { SnapshotEvent } from "../core/driver/snapshots.ts";
-import { collectGarbage } from "./process/v8-flags.ts";
+import { collectGarbage } from "./process/garbage-collection.ts";
 import { memberOf } from "../core/raft/membership.ts";
 import type { RaftStatus } from "../core/raft/status.ts";
 import type { NodeId } from "../core/raft/types.ts";

@@ -1,7 +1,8 @@
 /** Starts Raft and all recurring work of a node. */
 import { IDLE_CHECK_INTERVAL_MS, IdleCollector } from "./process/idle-collector.ts";
 import { announceReady } from "./process/ready.ts";
-import { allocatedBytes, startCollection, stopPretenuring } from "./process/v8-flags.ts";
+import { allocatedBytes, startCollection } from "./process/garbage-collection.ts";
+import { stopPretenuring } from "./process/v8-flags.ts";
 import type { Gate } from "../service/gate.ts";
 import { SCRUB_STEP_MS } from "../core/storage/scrub.ts";
 import { startBackups } from "./backups.ts";

@@ -4,7 +4,7 @@
  */
 import { readSystemFile } from "../../lib/system.nodejs.ts";
 import { machineMemoryBytes } from "./heap-limit.ts";
-import { allocatedBytes, collectGarbage } from "./v8-flags.ts";
+import { allocatedBytes, collectGarbage } from "./garbage-collection.ts";
 
 /** What a node can allocate between two checks: several copies of the largest request. */
 const BURST_BYTES = 60 * 1024 * 1024;

@@ -29,6 +29,8 @@ function refuseDebugger(): void {
  * signal again. So if one handler is missing, its signal has arrived.
  */
 function exitIfStopWasDropped(): void {
-  const [name, other] = DROPPED_STOPS.filter((each) => !hasAction("self", each, "catch"));
-  if (name !== undefined && other === undefined) process.exit(exitCodeOf(name));
+  const unhandled = DROPPED_STOPS.filter((name) => !hasAction("self", name, "catch"));
+  // Both seem to be missing if /proc cannot be read.
+  if (unhandled.length === DROPPED_STOPS.length) return;
+  if (unhandled[0] !== undefined) process.exit(exitCodeOf(unhandled[0]));
 }

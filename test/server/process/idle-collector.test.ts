@@ -7,7 +7,7 @@ import {
   LIGHT_LOAD_CHECKS,
   SHRINK_CHECKS,
 } from "../../../src/server/process/idle-collector.ts";
-import { startCollection } from "../../../src/server/process/v8-flags.ts";
+import { startCollection } from "../../../src/server/process/garbage-collection.ts";
 import { eventually } from "../../support/until.ts";
 
 const MIB = 1024 * 1024;

@@ -3,7 +3,7 @@
  * only read until the point of no return, and an interrupted conversion resumes.
  */
 import type { Config } from "../../config/config.ts";
-import { collectGarbage } from "../../process/v8-flags.ts";
+import { collectGarbage } from "../../process/garbage-collection.ts";
 import type { Disk } from "../../../core/storage/disk.ts";
 import { findUnservedConversion } from "./unserved-conversion.ts";
 import { comparePositions } from "./agreement.ts";
