@@ -27,7 +27,7 @@ cluster = $(if $(or $(is_dir_set),$(shell $(processes) hello >/dev/null 2>&1 && 
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-docker test-e2e test-oldest test-full format build release audit clean sim sim-liveness sim-archive chaos soak drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage bench-wear screenshots proto site site-preview npm docker
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-slow test-docker test-e2e test-oldest test-full format build release audit clean sim sim-liveness sim-archive chaos soak drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage bench-wear screenshots proto site site-preview npm docker
 
 ##@ Setup
 
@@ -107,6 +107,9 @@ check: $(stamp) ## Check format, types, lint and imports, then run `make test`
 test: $(stamp) ## Run the in-process tests and a smoke set of real processes
 	npm test
 
+test-slow: $(stamp) ## Run the tests of modules that take too long for `make test`
+	npm run test:slow
+
 test-docker: docker $(stamp) ## Kill, partition and replace the containers of a cluster
 	TEST_NEEDS_DOCKER=true npm run test:docker
 
@@ -122,7 +125,7 @@ $(oldest)/$(stamp): $(oldest)/package-lock.json | npm
 slow_client_tests = $(foreach name,cluster examples failover guide locks undo-model,test/client/$(name).%)
 test-oldest: $(stamp) $(oldest)/$(stamp) ## Test the client on the oldest supported Node.js. With slow tests: ALL=1
 	PATH="$$PWD/$(oldest)/node_modules/.bin:$$PATH" node_modules/.bin/vitest run \
-		--project "fast*" --project e2e \
+		--project "fast*" --project slow --project e2e \
 		$(filter-out $(if $(ALL),,$(slow_client_tests)),$(wildcard test/client/*.test.ts))
 
 test-full: $(stamp) ## Run all tests, including chaos, power cuts, the model checker and packaging

@@ -1,4 +1,4 @@
-/** Test tiers, chosen by file name: `*.test.ts`, `*.e2e.test.ts` and `*.full.test.ts`. */
+/** Test tiers, chosen by the suffix of the file name: see docs/TESTING.md. */
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { defineConfig } from "vitest/config";
@@ -9,6 +9,7 @@ import { E2E_WORKERS, FAST_WORKERS } from "./test/support/workers.ts";
 
 const ROOT = import.meta.dirname;
 const ALL = "test/**/*.test.ts";
+const SLOW = "test/**/*.slow.test.ts";
 const E2E = "test/**/*.e2e.test.ts";
 const FULL = "test/**/*.full.test.ts";
 const CHAOS = "test/verify/chaos/*.full.test.ts";
@@ -45,7 +46,7 @@ function needsOwnProcess(file: string): boolean {
   return isMeasuring || CHANGES_PROCESS.test(readFileSync(join(ROOT, file), "utf8"));
 }
 
-const isolated = globSync(ALL, { cwd: ROOT, exclude: [E2E, FULL] }).filter(needsOwnProcess);
+const isolated = globSync(ALL, { cwd: ROOT, exclude: [SLOW, E2E, FULL] }).filter(needsOwnProcess);
 
 /** Chromium cancels its requests when a container starts, as that changes the machine's network. */
 function withBrowser(tier: string): string[] {
@@ -74,8 +75,13 @@ export default defineConfig({
     reporters: report ? ["default", ["json", { outputFile: report }]] : ["default"],
     projects: [
       // Most files share a process: starting one and importing the source costs more than a file.
-      project("fast", 0, { include: [ALL], exclude: [E2E, FULL, ...isolated], isolate: false }),
+      project("fast", 0, {
+        include: [ALL],
+        exclude: [SLOW, E2E, FULL, ...isolated],
+        isolate: false,
+      }),
       project("fast-isolated", 1, { include: isolated }),
+      project("slow", 1, { include: [SLOW] }),
       project("e2e", 2, { include: [E2E], exclude: withBrowser(E2E), maxWorkers: E2E_WORKERS }),
       project("e2e-browser", 3, { include: withBrowser(E2E), maxWorkers: E2E_WORKERS }),
       project("full", 4, {

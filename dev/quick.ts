@@ -48,7 +48,14 @@ async function main(): Promise<void> {
   const changed = names.filter((name) => existsSync(join(ROOT, name)));
   const sources = changed.filter((name) => name.endsWith(".ts"));
   const incremental = ["--incremental", "--tsBuildInfoFile", TYPES];
-  const tests = ["run", "--project", "fast*", "--changed", since, ...testPathsFor(changed)];
+  const tests = [
+    "run",
+    "--project=fast*",
+    "--project=slow",
+    "--changed",
+    since,
+    ...testPathsFor(changed),
+  ];
   const all = await Promise.all([
     passes("tsc", ["-p", "tsconfig.json", ...incremental]),
     sources.length === 0 || passes("oxlint", ["--type-aware", ...sources]),

@@ -31,7 +31,7 @@ const { values } = parseArgs({
   },
 });
 
-const FAST_TIER = /(?<!\.e2e|\.full)\.test\.ts$/;
+const FAST_TIER = /(?<!\.slow|\.e2e|\.full)\.test\.ts$/;
 
 const root = join(import.meta.dirname, "../../..");
 const simulatorSeconds = z.coerce.number().positive().max(3_600).parse(values.seconds);

@@ -12,7 +12,7 @@ export const archive: readonly Mutation[] = [
         to: "trusted = offset;",
       },
     ],
-    tests: ["test/core/kv/mvcc/revision-times.test.ts", "test/verify/sim/archive.test.ts"],
+    tests: ["test/core/kv/mvcc/revision-times.test.ts", "test/verify/sim/archive.slow.test.ts"],
   },
   {
     id: "A1-time-shown-twice",
@@ -36,7 +36,7 @@ export const archive: readonly Mutation[] = [
         to: "",
       },
     ],
-    tests: ["test/backup/replay.test.ts", "test/verify/sim/archive.test.ts"],
+    tests: ["test/backup/replay.slow.test.ts", "test/verify/sim/archive.slow.test.ts"],
   },
   {
     id: "A1-replay-overshoots",
@@ -44,7 +44,7 @@ export const archive: readonly Mutation[] = [
     edits: [
       { file: "src/backup/replay.ts", from: "|| time >= range.to;", to: "|| time > range.to;" },
     ],
-    tests: ["test/backup/replay.test.ts"],
+    tests: ["test/backup/replay.slow.test.ts"],
   },
   {
     id: "A2-backups-by-date",
@@ -56,7 +56,7 @@ export const archive: readonly Mutation[] = [
         to: "one.at - other.at",
       },
     ],
-    tests: ["test/backup/replay.test.ts"],
+    tests: ["test/backup/replay.slow.test.ts"],
   },
   {
     id: "A2-twin-cluster",
@@ -80,7 +80,7 @@ export const archive: readonly Mutation[] = [
         to: "return false;",
       },
     ],
-    tests: ["test/backup/archiver.test.ts"],
+    tests: ["test/backup/archiver.slow.test.ts"],
   },
   {
     id: "A3-hole-is-skipped",
@@ -92,7 +92,7 @@ export const archive: readonly Mutation[] = [
         to: "part.index",
       },
     ],
-    tests: ["test/backup/replay.test.ts", "test/verify/sim/archive.test.ts"],
+    tests: ["test/backup/replay.slow.test.ts", "test/verify/sim/archive.slow.test.ts"],
   },
   {
     id: "A3-gap-is-the-end",
@@ -104,13 +104,13 @@ export const archive: readonly Mutation[] = [
         to: "state.problem?.message ?? null",
       },
     ],
-    tests: ["test/backup/replay.test.ts", "test/verify/sim/archive.test.ts"],
+    tests: ["test/backup/replay.slow.test.ts", "test/verify/sim/archive.slow.test.ts"],
   },
   {
     id: "A3-digest-is-ignored",
     breaks: "A replay does not compare its digest with that of each part.",
     edits: [{ file: "src/backup/log-replay.ts", from: "store.digest === read.digest", to: "true" }],
-    tests: ["test/backup/replay.test.ts"],
+    tests: ["test/backup/replay.slow.test.ts"],
   },
   {
     id: "A4-hole-is-healthy",
@@ -122,7 +122,7 @@ export const archive: readonly Mutation[] = [
         to: "isWholePart",
       },
     ],
-    tests: ["test/backup/archiver.test.ts", "test/verify/sim/archive.test.ts"],
+    tests: ["test/backup/archiver.slow.test.ts", "test/verify/sim/archive.slow.test.ts"],
   },
   {
     id: "A4-truncated-backup-is-healthy",
@@ -134,7 +134,7 @@ export const archive: readonly Mutation[] = [
         to: "true",
       },
     ],
-    tests: ["test/backup/archiver.test.ts", "test/verify/sim/archive.test.ts"],
+    tests: ["test/backup/archiver.slow.test.ts", "test/verify/sim/archive.slow.test.ts"],
   },
   {
     id: "A4-keys-are-mixed",
@@ -146,7 +146,7 @@ export const archive: readonly Mutation[] = [
         to: "",
       },
     ],
-    tests: ["test/backup/archiver.test.ts"],
+    tests: ["test/backup/archiver.slow.test.ts"],
   },
   {
     id: "A4-divergence-is-ignored",
@@ -158,7 +158,7 @@ export const archive: readonly Mutation[] = [
         to: "",
       },
     ],
-    tests: ["test/backup/archiver.test.ts", "test/verify/sim/archive.test.ts"],
+    tests: ["test/backup/archiver.slow.test.ts", "test/verify/sim/archive.slow.test.ts"],
   },
   {
     id: "A5-prune-goes-too-far",
@@ -170,6 +170,6 @@ export const archive: readonly Mutation[] = [
         to: "if (part.first > kept.index) break;",
       },
     ],
-    tests: ["test/backup/replay.test.ts", "test/verify/sim/archive.test.ts"],
+    tests: ["test/backup/replay.slow.test.ts", "test/verify/sim/archive.slow.test.ts"],
   },
 ];

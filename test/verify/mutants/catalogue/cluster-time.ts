@@ -12,7 +12,7 @@ export const clusterTime: readonly Mutation[] = [
         to: "core.log.lastTime",
       },
     ],
-    tests: ["test/verify/sim/idle-lease.test.ts"],
+    tests: ["test/verify/sim/idle-lease.slow.test.ts"],
   },
   {
     id: "X8-heartbeat-time-ignored",
@@ -24,7 +24,7 @@ export const clusterTime: readonly Mutation[] = [
         to: "",
       },
     ],
-    tests: ["test/verify/sim/idle-lease.test.ts"],
+    tests: ["test/verify/sim/idle-lease.slow.test.ts"],
   },
   {
     id: "X8-vote-time-ignored",
@@ -36,7 +36,7 @@ export const clusterTime: readonly Mutation[] = [
         to: "",
       },
     ],
-    tests: ["test/verify/sim/idle-lease.test.ts"],
+    tests: ["test/verify/sim/idle-lease.slow.test.ts"],
   },
   {
     id: "X8-election-counts",
@@ -48,7 +48,7 @@ export const clusterTime: readonly Mutation[] = [
         to: "core.times.after(core.log) + 2 * core.options.electionMs",
       },
     ],
-    tests: ["test/verify/sim/idle-lease.test.ts"],
+    tests: ["test/verify/sim/idle-lease.slow.test.ts"],
   },
   {
     id: "X8-time-never-logged",
@@ -60,7 +60,7 @@ export const clusterTime: readonly Mutation[] = [
         to: "end === null",
       },
     ],
-    tests: ["test/verify/sim/idle-lease.test.ts"],
+    tests: ["test/verify/sim/idle-lease.slow.test.ts"],
   },
   {
     id: "X8-old-members-get-no-time",
@@ -72,7 +72,7 @@ export const clusterTime: readonly Mutation[] = [
         to: "clusterTime + TICK_MS",
       },
     ],
-    tests: ["test/verify/sim/idle-lease.test.ts"],
+    tests: ["test/verify/sim/idle-lease.slow.test.ts"],
   },
   {
     id: "X8-time-of-any-term",

@@ -61,7 +61,7 @@ export const members: readonly Mutation[] = [
         to: 'return "committed";',
       },
     ],
-    tests: ["test/service/cluster/members.test.ts"],
+    tests: ["test/service/cluster/members.slow.test.ts"],
   },
   {
     id: "M4-leaver-calls-all-done",
@@ -73,7 +73,7 @@ export const members: readonly Mutation[] = [
         to: 'return "done";',
       },
     ],
-    tests: ["test/service/cluster/members.test.ts"],
+    tests: ["test/service/cluster/members.slow.test.ts"],
   },
   {
     id: "M4-leaver-counts-itself",

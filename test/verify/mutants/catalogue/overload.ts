@@ -96,7 +96,7 @@ export const overload: readonly Mutation[] = [
         to: "",
       },
     ],
-    tests: ["test/http/backup.test.ts"],
+    tests: ["test/http/backup.slow.test.ts"],
   },
   {
     id: "B7-reads-all",

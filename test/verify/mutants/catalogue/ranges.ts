@@ -15,7 +15,7 @@ export const ranges: readonly Mutation[] = [
         to: "",
       },
     ],
-    tests: ["test/core/kv/mvcc/version-tree.test.ts"],
+    tests: ["test/core/kv/mvcc/version-tree.slow.test.ts"],
   },
   {
     id: "D6-key-has-a-node",
@@ -27,7 +27,7 @@ export const ranges: readonly Mutation[] = [
         to: "if (isNearEnd && next && node.size < 0)",
       },
     ],
-    tests: ["test/core/kv/mvcc/version-tree.test.ts"],
+    tests: ["test/core/kv/mvcc/version-tree.slow.test.ts"],
   },
   {
     id: "D6-newer-range-counts",
@@ -99,7 +99,7 @@ export const ranges: readonly Mutation[] = [
         to: "const EVENT_BYTES = 0;",
       },
     ],
-    tests: ["test/core/watch/bounds.test.ts"],
+    tests: ["test/core/watch/bounds.slow.test.ts"],
   },
   {
     id: "T1-turn-applies-all",

@@ -96,7 +96,7 @@ export const requests: readonly Mutation[] = [
         to: "false",
       },
     ],
-    tests: ["test/core/watch/bounds.test.ts"],
+    tests: ["test/core/watch/bounds.slow.test.ts"],
   },
   {
     id: "B2-history-is-read-for-all",
@@ -108,6 +108,6 @@ export const requests: readonly Mutation[] = [
         to: "false",
       },
     ],
-    tests: ["test/core/watch/bounds.test.ts"],
+    tests: ["test/core/watch/bounds.slow.test.ts"],
   },
 ];

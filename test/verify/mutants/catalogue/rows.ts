@@ -4,7 +4,7 @@ import type { Mutation } from "../mutation.ts";
 const reclaimer = "src/core/kv/mvcc/reclaimer.ts";
 const hub = "src/core/watch/hub.ts";
 const load = "src/core/kv/mvcc/bulk-load.ts";
-const tests = ["test/core/kv/mvcc/reclaimer.test.ts"];
+const tests = ["test/core/kv/mvcc/reclaimer.slow.test.ts"];
 
 export const rows: readonly Mutation[] = [
   {

@@ -239,7 +239,7 @@ export const sessions: readonly Mutation[] = [
         to: "if (from > 0) return",
       },
     ],
-    tests: ["test/service/lock-queues.test.ts"],
+    tests: ["test/service/lock-queues.slow.test.ts"],
   },
   {
     id: "X7-snapshot-wakes-nobody",
@@ -251,7 +251,7 @@ export const sessions: readonly Mutation[] = [
         to: "if (from < store.compactRevision) return;",
       },
     ],
-    tests: ["test/service/lock-queues.test.ts"],
+    tests: ["test/service/lock-queues.slow.test.ts"],
   },
   {
     id: "X7-each-looks-for-itself",
@@ -263,13 +263,13 @@ export const sessions: readonly Mutation[] = [
         to: "if (this.#last?.prefix !== prefix || prefix.length > 0) {",
       },
     ],
-    tests: ["test/service/lock-queues.test.ts"],
+    tests: ["test/service/lock-queues.slow.test.ts"],
   },
   {
     id: "X7-row-is-of-the-past",
     breaks: "A node's cached lock queue is never invalidated.",
     edits: [{ file: lockQueues, from: "      this.#last = null;\n", to: "" }],
-    tests: ["test/service/lock-queues.test.ts"],
+    tests: ["test/service/lock-queues.slow.test.ts"],
   },
   {
     id: "B8-token-zero-ends-the-node",

@@ -75,7 +75,7 @@ export const unauthenticatedPeers: readonly Mutation[] = [
     id: "E15-bad-certificate-is-good-enough",
     breaks: "Expired and revoked certificates are accepted.",
     edits: [{ file: tlsListener, from: "= socket.authorized", to: "= socket" }],
-    tests: ["test/integration/tls.test.ts"],
+    tests: ["test/integration/tls.slow.test.ts"],
   },
   {
     id: "E15-revoked-client-stays",
@@ -83,7 +83,7 @@ export const unauthenticatedPeers: readonly Mutation[] = [
     edits: [
       { file: revocations, from: "if (this.#hasRevoked(chain)) socket", to: "if (!chain) socket" },
     ],
-    tests: ["test/integration/tls.test.ts"],
+    tests: ["test/integration/tls.slow.test.ts"],
   },
   {
     id: "E15-last-list-counts",
@@ -101,7 +101,7 @@ export const unauthenticatedPeers: readonly Mutation[] = [
         to: '!== ""',
       },
     ],
-    tests: ["test/integration/tls.test.ts"],
+    tests: ["test/integration/tls.slow.test.ts"],
   },
   {
     id: "E15-upgrade-with-body-ends-the-node",
@@ -113,7 +113,7 @@ export const unauthenticatedPeers: readonly Mutation[] = [
         to: "if (!stream)",
       },
     ],
-    tests: ["test/integration/tls.test.ts"],
+    tests: ["test/integration/tls.slow.test.ts"],
   },
   {
     id: "E15-old-address-gets-plain-text",
@@ -151,7 +151,7 @@ export const unauthenticatedPeers: readonly Mutation[] = [
     id: "E15-error-tells-the-path",
     breaks: "An error reveals the installation path to an unauthenticated client.",
     edits: [{ file: "src/http/asset-files.ts", from: "{1,40}", to: "+" }],
-    tests: ["test/http/openapi.test.ts"],
+    tests: ["test/http/openapi.slow.test.ts"],
   },
   {
     id: "E15-cacert-without-tls",

@@ -4,7 +4,7 @@ import type { Mutation } from "../mutation.ts";
 const steps = "src/client/undo.ts";
 const preview = "src/client/undo-quotas.ts";
 
-const tests = ["test/client/undo-model.test.ts"];
+const tests = ["test/client/undo-model.slow.test.ts"];
 const storeTests = ["test/core/kv/deleted-history.test.ts"];
 
 export const undo: readonly Mutation[] = [

@@ -5,7 +5,7 @@ const needs = "src/core/kv/auth/authorize.ts";
 const users = "src/core/kv/auth/users.ts";
 const locks = "src/service/locks/locks.ts";
 const judged = ["test/core/kv/auth.test.ts"];
-const taken = ["test/service/revoked-permissions.test.ts"];
+const taken = ["test/service/revoked-permissions.slow.test.ts"];
 
 export const userRights: readonly Mutation[] = [
   {
@@ -159,7 +159,7 @@ export const userRights: readonly Mutation[] = [
     edits: [
       { file: "src/service/auth/passwords.ts", from: "client, user, hash", to: "client, hash" },
     ],
-    tests: ["test/service/passwords.test.ts"],
+    tests: ["test/service/passwords.slow.test.ts"],
   },
   {
     id: "B8-gateway-misses-the-close",
@@ -241,7 +241,7 @@ export const userRights: readonly Mutation[] = [
         to: '[this.#secret, credential], ["user", "password"]',
       },
     ],
-    tests: ["test/service/passwords.test.ts"],
+    tests: ["test/service/passwords.slow.test.ts"],
   },
   {
     id: "X12-any-text-is-an-address",

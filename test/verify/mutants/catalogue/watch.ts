@@ -102,7 +102,7 @@ export const watch: readonly Mutation[] = [
         to: "for (const batch of batches) {",
       },
     ],
-    tests: ["test/core/watch/bounds.test.ts"],
+    tests: ["test/core/watch/bounds.slow.test.ts"],
   },
   {
     id: "K9-late-heartbeats-count",
