@@ -21,7 +21,7 @@ is_ready() {
   return 1
 }
 
-# Each node publishes its address as a socket name: see src/server/process/health-target.ts.
+# Each node publishes its address as a socket name: see src/server/health-target.ts.
 problem="no node listens in this container"
 while read -r _name _pid kind address; do
   is_ready "$kind" "$address" && exit 0

@@ -19,7 +19,7 @@ export interface ClientServerLimits {
 
 const MIB = 1024 * 1024;
 
-export const clientServerLimits: ClientServerLimits = {
+export const clientServerLimits: Omit<ClientServerLimits, "connectionsMax"> = {
   // Some load balancers open connections in advance, and leave them idle for a minute.
   headersTimeoutMs: 75_000,
   // Enough for the largest body on a very slow link. Slower requests would hold memory too long.
@@ -29,8 +29,6 @@ export const clientServerLimits: ClientServerLimits = {
   keepAliveTimeoutMs: 3_660_000,
   // Longer than the maximum request timeout.
   socketTimeoutMs: 75_000,
-  // Each watcher has its own connection, and there may be 10,000.
-  connectionsMax: 12_288,
   // A client that is still reading needs two seconds at most.
   stallTimeoutMs: 5_000,
 };

@@ -21,7 +21,7 @@ import { formatAddress, asAddress, isLoopback } from "./config/values.ts";
 import { profileOf } from "./bootstrap/local-identity.ts";
 import type { Monitoring } from "./monitoring/monitoring.ts";
 import { enableDraining, listen, attachTlsOptions } from "./bootstrap/listen.ts";
-import { publishHealthTarget } from "./process/health-target.ts";
+import { publishHealthTarget } from "./health-target.ts";
 import type { Log } from "./process/log.ts";
 import { isMonitoringRequest, metricsListener } from "./metrics/listener.ts";
 import { gauge, type MetricTable } from "./metrics/registry.ts";

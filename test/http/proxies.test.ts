@@ -5,7 +5,7 @@ import { createServer, request as forward } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
-import { clientServerLimits } from "../../src/http/limits.ts";
+import { DEFAULT_CONNECTIONS_MAX } from "../../src/server/config/memory.ts";
 import { FairShares } from "../../src/lib/fair-shares.ts";
 import { TIMEOUT_MAX_MS } from "../../src/lib/timeouts.ts";
 import type { Lab } from "../service/lab.ts";
@@ -71,7 +71,7 @@ test("the number of requests per connection is unlimited", () => {
 });
 
 test("one address may use most connections, but not all of them", () => {
-  const shares = new FairShares(clientServerLimits.connectionsMax);
+  const shares = new FairShares(DEFAULT_CONNECTIONS_MAX);
   shares.take("balancer", 11_000);
   expect(shares.hasRoom("balancer")).toBe(true);
   shares.take("balancer", 200);

@@ -10,6 +10,7 @@ import { GrpcServer } from "../../src/net/grpc/server.ts";
 import { must } from "../../src/lib/assert.ts";
 import type { AccessRules } from "../../src/http/access.ts";
 import { type ClientServerLimits, clientServerLimits } from "../../src/http/limits.ts";
+import { DEFAULT_CONNECTIONS_MAX } from "../../src/server/config/memory.ts";
 import { createClientServer } from "../../src/http/server.ts";
 import { RequestStats } from "../../src/lib/request-stats.ts";
 import type { Listener } from "../../src/net/listener/listener.ts";
@@ -79,7 +80,7 @@ export class Site {
       },
       gate: this.gate,
       explainRefusal: (why) => why,
-      limits: { ...clientServerLimits, ...limits },
+      limits: { ...clientServerLimits, connectionsMax: DEFAULT_CONNECTIONS_MAX, ...limits },
       requests: this.requests,
       grpc: { grpcOf: (socket) => this.grpc.accept(socket), onRefused() {} },
       access: { hosts: [], allowPrivateHosts: true, origins: [], ...access },

@@ -4,8 +4,8 @@ import { readFileSync } from "node:fs";
 import { request } from "node:http";
 import { connect, type Socket } from "node:net";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { clientServerLimits, WAIT_MAX_MS } from "../../src/http/limits.ts";
-import { memoryAllowances } from "../../src/server/config/memory.ts";
+import { WAIT_MAX_MS } from "../../src/http/limits.ts";
+import { DEFAULT_CONNECTIONS_MAX, memoryAllowances } from "../../src/server/config/memory.ts";
 import { watchLimits } from "../../src/core/watch/limits.ts";
 import { call, put } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
@@ -179,7 +179,7 @@ test("abandoned long polls release their watches and connections", async () => {
 });
 
 test("a node closes connections beyond its limit, and stays responsive", async () => {
-  const { connectionsMax } = clientServerLimits;
+  const connectionsMax = DEFAULT_CONNECTIONS_MAX;
   // This opens a connection before the limit is reached.
   await expectServed();
   const perAddress = 1_000;

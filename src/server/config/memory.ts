@@ -1,6 +1,5 @@
 /** How a node divides its memory. The parts of `requests` are in src/net/request/memory.ts. */
 import { getHeapStatistics } from "node:v8";
-import { clientServerLimits } from "../../http/limits.ts";
 import { machineMemoryBytes } from "../process/heap-limit.ts";
 import type { Config } from "./config.ts";
 import { flagOf } from "./settings.ts";
@@ -17,6 +16,8 @@ export const QUOTA_OFFSET_BYTES = 40 * MIB;
 /** The default quota, as a share of the memory beyond QUOTA_OFFSET_BYTES. */
 export const DEFAULT_QUOTA_RATIO = 1 / 4;
 export const QUOTA_BYTES_MIN = 4 * MIB;
+/** Each watcher has its own connection, and there may be 10,000. */
+export const DEFAULT_CONNECTIONS_MAX = 12_288;
 /** The memory of a connection with a pending request, as measured with 2,000 watches. */
 const CONNECTION_BYTES = { plain: 25 * 1024, tls: 75 * 1024 } as const;
 /** The maximum size of V8's young generation, which cannot hold long-lived data. */
@@ -69,8 +70,7 @@ export function memoryAllowances(available = availableBytes()) {
     requests: take(requests, 1 / 3),
     /** The commands of in-flight writes, which are copies of their requests. */
     pendingWrites: take(requests / 4, 1 / 8),
-    /** Enough for as many connections without TLS as src/http/limits.ts allows. */
-    connections: take(300 * MIB, 1 / 2),
+    connections: take(DEFAULT_CONNECTIONS_MAX * CONNECTION_BYTES.plain, 1 / 2),
     /** The log while a snapshot is written. */
     log: take(bytes / 4, 2 / 3),
     /** Replaced versions that a scheduled backup keeps. It also limits the archive's cache. */
@@ -103,8 +103,7 @@ export function memoryLimits(
   const moreRequests = Math.max(requests - usual.requests, 0);
   const moreLog = Math.max(log - usual.log, 0);
   return {
-    clientConnections:
-      config.clientConnections ?? Math.min(fitting, clientServerLimits.connectionsMax),
+    clientConnections: config.clientConnections ?? Math.min(fitting, DEFAULT_CONNECTIONS_MAX),
     requests,
     pendingWrites: usual.pendingWrites + moreRequests / 4,
     log,

@@ -9,7 +9,8 @@ import { connect } from "node:http2";
 import { connect as connectTcp } from "node:net";
 import { text as readAll } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
-import { clientServerLimits, JSON_BODY_BYTES_MAX } from "../../../src/http/limits.ts";
+import { JSON_BODY_BYTES_MAX } from "../../../src/http/limits.ts";
+import { DEFAULT_CONNECTIONS_MAX } from "../../../src/server/config/memory.ts";
 import { Cluster, type Member } from "../../support/cluster.ts";
 import { until } from "../../support/until.ts";
 import { Prng } from "../../support/prng.ts";
@@ -358,7 +359,7 @@ if (import.meta.main) {
   await runLargest({
     targets: allTargets(),
     clients,
-    clientsMax: clientServerLimits.connectionsMax,
+    clientsMax: DEFAULT_CONNECTIONS_MAX,
     keys: 130_000,
     seed,
     stayMs,

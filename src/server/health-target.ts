@@ -6,8 +6,8 @@
 import { readlinkSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { resolve } from "node:path";
-import { unlessRefused } from "../../lib/system.nodejs.ts";
-import type { Config } from "../config/config.ts";
+import { unlessRefused } from "../lib/system.nodejs.ts";
+import type { Config } from "./config/config.ts";
 
 /** A name has 107 bytes, and its other fields take the rest. */
 const PATH_BYTES_MAX = 68;
