@@ -100,7 +100,9 @@ export class Replay {
     if (state === null || (await this.#isForeign(state))) return null;
     const { store } = state;
     const range = await this.#rangeOfGoal(state);
-    this.#oldest = describeState(store.revision, this.#timeOf(store));
+    const writtenAt = this.#timeOf(store);
+    const since = writtenAt && Math.max(writtenAt, beginningOf(this.#timeline, store.revision));
+    this.#oldest = describeState(store.revision, since);
     if (store.revision > this.#goal.revision || this.#reachOf(store) >= range.from) return null;
     const outcome = await this.#advance(state, range);
     if ((this.#goal.time ?? Infinity) < beginningOf(this.#timeline, store.revision)) return null;

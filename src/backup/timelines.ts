@@ -177,12 +177,14 @@ export function relativesOf(timeline: Timeline): readonly Timeline[] {
  * keeps the time of its last write, but the previous timeline may have later writes.
  */
 export function beginningOf(
-  { backups, isFork, listing, parent }: Timeline,
+  { all, backups, cluster, isFork, listing, parent }: Timeline,
   revision: number,
 ): number {
   const { at = 0, label } = backups[0] ?? {};
-  const hasPredecessor = isFork || (parent ?? listing.origin) !== null;
-  return hasPredecessor && revision <= (label?.revision ?? revision) ? at : 0;
+  // The origin may be lost, so any cluster that does not descend from this one may precede it.
+  const hasOtherRoot = all.some((each) => each.parent === null && each.cluster !== cluster);
+  const mayHavePredecessor = isFork || (parent ?? listing.origin) !== null || hasOtherRoot;
+  return mayHavePredecessor && revision <= (label?.revision ?? revision) ? at : 0;
 }
 
 /** Those of the timelines that none of the others has replaced. More than one is a fork. */

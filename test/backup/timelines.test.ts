@@ -76,6 +76,17 @@ describe("a line of restores", () => {
     await expect(valueAt(folder, at(60))).rejects.toThrow(`use ${a.backup} with --to 4`);
   });
 
+  test("refuses a time before a cluster that has lost its origin", async () => {
+    const a = firstCluster();
+    const b = await a.restore("bb", { revision: 2 }, { at: 100, keeps: true });
+    const files = join(a.folder, "quorate-bb.archive");
+    for (const name of readdirSync(files))
+      if (!/\.(log|label)$/.test(name)) rmSync(join(files, name));
+    await expect(valueAt(b.backup, at(25))).rejects.toThrow(/begins with revision 2 at .*:01:40/);
+    expect(await valueAt(a.backup, at(25))).toBe("a3");
+    expect(await valueAt(b.backup, at(100))).toBe("a2");
+  });
+
   test("warns about what a choice leaves out", async () => {
     const { a, c, folder } = await line();
     expect(await warningsOf(folder, "latest")).toBe("");
