@@ -352,7 +352,7 @@ export class Disasters {
   }
 
   async #problemOf(
-    { store, file, earlyEnd },
+    { store, file, earlyEnd, timeline },
     name: string | undefined,
     to,
   ): Promise<string | null> {
@@ -373,7 +373,14 @@ export class Disasters {
     if (earlyEnd !== null) {
       const held = await heldBy(this.#victim.location, this.#victim.eras.indexOf(era));
       const own = held.find((each) => each.name === basename(file));
-      return store.revision >= own.to ? null : "the location has more";
+      // A generation whose start is lost counts as another timeline, which has the later writes.
+      const isCut = timeline.all.some(
+        ({ backups: [first], listing }) =>
+          this.#eraOf(first.name) === era &&
+          first.generation > timeline.backups.at(-1).generation &&
+          !listing.starts.some(({ generation }) => generation === first.generation),
+      );
+      return store.revision >= own.to || isCut ? null : "the location has more";
     }
     if ((next?.appliedAt ?? time) < time - TOLERANCE_MS) return "it was outdated";
     // The date of a backup has whole seconds, and an outage lasts longer.

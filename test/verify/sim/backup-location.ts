@@ -43,7 +43,7 @@ export class SimLocation {
     const length = this.#random.pick([null, 0, bytes.length >> 1, bytes.length - 1]);
     if (length === null || bytes.length === 0) this.files.delete(name);
     else this.files.set(name, { bytes: bytes.subarray(0, length), ...rest, isIntact: false });
-    return `${name} is ${length === null ? "lost" : `truncated to ${length} bytes`}`;
+    return `${name} is ${this.files.has(name) ? `truncated to ${length} bytes` : "lost"}`;
   }
 
   /** Ends the delay of all files that are listed late. */
