@@ -22,7 +22,7 @@ import { callWithTimeout } from "../../net/request/call.ts";
 import { inSlices, waitForFirstSlice } from "../../net/request/slices.ts";
 
 export interface ConsistencyCheckDeps {
-  readonly store: Pick<KvStore, "problemAt" | "digestAt" | "readPage">;
+  readonly store: Pick<KvStore, "commands" | "problemAt" | "digestAt" | "readPage">;
   readonly scheduler: Scheduler;
   term(): Term;
   capacity(): Capacity;
@@ -47,6 +47,8 @@ export class ConsistencyCheck {
   readonly #deps: ConsistencyCheckDeps;
   #last: LastExchange | null = null;
   #agreed: number | null = null;
+  /** A majority's digest that this node has yet to reach. A slow node is behind in every round. */
+  #awaited: { readonly commands: number; readonly chain: string } | null = null;
   #isCorrupt = false;
   #divergences = 0;
   #onCorrupt: (where: string) => void = () => {};
@@ -120,9 +122,19 @@ export class ConsistencyCheck {
       this.#reportCorruption(`after ${request.commandCount} commands`);
     } else if (digestsDiffer(respond.page, majority.page)) {
       this.#reportCorruption(`in the keys at revision ${request.revision}`);
-    } else if (respond.chain !== null && majority.chain !== null) {
-      this.#agreed = request.commandCount;
+    } else if (majority.chain !== null) {
+      if (respond.chain !== null) [this.#agreed, this.#awaited] = [request.commandCount, null];
+      else this.#compareLater(request.commandCount, majority.chain);
     }
+  }
+
+  /** Keeps one digest until this node has applied its commands. */
+  #compareLater(commands: number, chain: string): void {
+    const { store } = this.#deps;
+    const awaited = (this.#awaited ??= { commands, chain });
+    if (store.commands < awaited.commands) return;
+    if (store.digestAt(awaited.commands) === awaited.chain) this.#agreed = awaited.commands;
+    this.#awaited = null;
   }
 
   #reportCorruption(where: string): void {

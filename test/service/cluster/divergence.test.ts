@@ -275,6 +275,19 @@ test("a lagging or restored node's digest is compared once the node has caught u
   expect(members.wrong).toEqual([n3]);
 });
 
+test.for([true, false])(
+  "a node that always lags is confirmed if it agrees (%s)",
+  async (agrees) => {
+    const members = new Members(THREE);
+    for (let i = 0; i < 20; i++) {
+      members.write("key", String(i), [n1, n2]);
+      if (i >= 5) members.write("key", agrees ? String(i - 5) : "other", [n3]);
+      await members.rounds(1);
+    }
+    expect(members.node(n3).consistencyCheck.agreed > 5).toBe(agrees);
+  },
+);
+
 test("majority digests from another round or term are ignored", async () => {
   const members = new Members(THREE);
   members.write("key", "a");
