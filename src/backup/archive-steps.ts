@@ -132,12 +132,16 @@ export function hasBase({ survey, end }: Pick<Situation, "survey" | "end">): boo
   return end !== null && survey.base?.label?.generation === end.generation;
 }
 
+/** Whether the last writes may need the backup to be restored. A stopping node makes no other. */
+export function isUrgent(need: Need): boolean {
+  return need !== "regular" && need !== "size";
+}
+
 /** How long this node leaves a backup to the others. */
 export function patienceMs(situation: Situation, need: Need): number {
   const { settings, survey, rank, voters, isStopping } = situation;
-  // A stopping node makes only a backup without which its last writes could not be restored.
-  const isUrgent = need !== "regular" && need !== "size";
-  if (isStopping) return isUrgent ? (rank ?? voters) * STOP_PATIENCE_MS : Number.POSITIVE_INFINITY;
+  if (isStopping)
+    return isUrgent(need) ? (rank ?? voters) * STOP_PATIENCE_MS : Number.POSITIVE_INFINITY;
   const tickMs = tickMsOf(settings);
   const endMs = need === "regular" ? settings.backupMs : PATIENCE_TICKS.end * tickMs;
   const eachMs = survey.isBackupPending ? endMs : PATIENCE_TICKS.begin * tickMs;

@@ -4,6 +4,7 @@
  * simulator can run it.
  */
 import type { RaftNode } from "../core/driver/node.ts";
+import type { KvStore } from "../core/kv/store.ts";
 import { asIndex } from "../core/raft/types.ts";
 import { AssertionError, assert, must } from "../lib/assert.ts";
 import type { Clock } from "../lib/clock.ts";
@@ -17,6 +18,7 @@ import { ArchiveQueue, type LogSource } from "./archive-queue.ts";
 import {
   type BackupSettings,
   hasBase,
+  isUrgent,
   NEEDS,
   type Need,
   needOf,
@@ -48,6 +50,7 @@ const BEGIN_TIMEOUT_MS = 30_000;
 /** What the archiver needs from its node. */
 export interface BackupSource extends LogSource {
   readonly node: Pick<RaftNode<unknown>, "whenReached">;
+  readonly store: LogSource["store"] & Pick<KvStore, "listen">;
   readonly backups: Pick<Backups, "begin">;
   /** See `backupRankOf`. */
   rank(): number | null;
@@ -87,7 +90,11 @@ export class Archiver implements BackupHealth {
   readonly #queue: ArchiveQueue;
   readonly #writer: ArchiveWriter;
   readonly #startedAt: number;
+  /** The last applied entry at the start. */
+  #startIndex = 0;
   #view: View | null = null;
+  /** Whether a running member has been seen to continue the archive, or this one could. */
+  #isOwnArchive = false;
   /** Why a backup is needed, and since when no node has made one or continued the archive. */
   #need: { readonly need: Need; readonly end: Point | null; readonly since: number } | null = null;
   /** When the first listing began that has failed or is still running. */
@@ -123,6 +130,7 @@ export class Archiver implements BackupHealth {
       source.node.whenReached(asIndex(queue.lastIndex + 1), collect);
     };
     if (settings.partMs > 0) collect();
+    this.#startIndex = queue.lastIndex;
   }
 
   get last(): LastBackup | null {
@@ -173,6 +181,9 @@ export class Archiver implements BackupHealth {
 
   #restorable(): Progress {
     const view = this.#view;
+    // After a rollback of all disks, the archive is from another log. That matters for new writes.
+    const isTrusted = this.#isOwnArchive || this.#queue.lastIndex === this.#startIndex;
+    if (!isTrusted) return { index: this.#lastBackupIndex, revision: 1 };
     const base = {
       index: this.#lastBackupIndex,
       revision: view?.survey.base?.label?.revision ?? 1,
@@ -334,9 +345,12 @@ export class Archiver implements BackupHealth {
   }
 
   #setView(view: View): void {
-    this.#view = view;
     const { end, gap } = view;
-    if (end !== null && gap === null && !this.#writer.lacks(end)) this.#queue.release(end.index);
+    const hasEnd = end !== null && !this.#writer.lacks(end);
+    const hasGrown = this.#view !== null && (end?.index ?? 0) > (this.#view.end?.index ?? 0);
+    this.#view = view;
+    this.#isOwnArchive ||= hasEnd || hasGrown;
+    if (hasEnd && gap === null) this.#queue.release(end.index);
   }
 
   /** Runs long work beside the ticks, so that the log is still archived. */
@@ -357,7 +371,7 @@ export class Archiver implements BackupHealth {
     const level = need === "gap" || need === "divergence" ? "warn" : "info";
     if (need !== "regular") log[level](`making a full backup, because ${NEEDS[need]}`);
     try {
-      const { name, bytes } = await this.#upload(place);
+      const { name, bytes } = await this.#upload(place, need);
       [this.#coveredDivergences, this.#isPruneDue] = [divergences, true];
       log.info(`backup to ${target.text}: ${name} has ${bytes} bytes`);
     } catch (error) {
@@ -370,8 +384,8 @@ export class Archiver implements BackupHealth {
   }
 
   /** Writes a label, the backup and its seal, in that order. */
-  async #upload(place: ArchivePlace): Promise<StoredBackup> {
-    const { source, target, settings, clock, signal } = this.#deps;
+  async #upload(place: ArchivePlace, need: Need): Promise<StoredBackup> {
+    const { source, target, settings, clock, log, signal } = this.#deps;
     const rank = source.rank() ?? 0;
     const at = await unusedSecond(this.#deps, this.#view?.backupNames ?? "");
     const name = backupName(place.cluster, at);
@@ -380,6 +394,12 @@ export class Archiver implements BackupHealth {
     const read = { consistency: "linearizable", maxStaleMs: null, minRevision: null } as const;
     const call = { ...internalCall(BEGIN_TIMEOUT_MS, clock), ...read };
     const backup = await source.backups.begin(call);
+    // After a snapshot from the leader, the consistency check says nothing about the earlier state.
+    let isReplaced = false;
+    const isConfirmed = (): boolean => !isReplaced && source.isConfirmed(backup.commands);
+    const unsubscribe = source.store.listen((change) => {
+      if (change === "restored") isReplaced = !isConfirmed();
+    });
     try {
       const points = [backup.position, this.#view?.end];
       await Promise.all(points.map((each) => this.#queue.find(each?.index ?? Infinity)));
@@ -392,16 +412,21 @@ export class Archiver implements BackupHealth {
         clock,
         signal,
         replacedBytesMax: settings.queueBytesMax,
-        isConfirmed: () => source.isConfirmed(backup.commands),
+        isConfirmed,
+        isFinal: () => this.#isStopping && isUrgent(need),
         objection() {
           if (source.isQuarantined()) return "this node's state has diverged";
+          if (isReplaced) return "a snapshot has replaced this node's state";
           return (source.rank() ?? rank) > rank ? "another node has taken over the backup" : null;
         },
       });
+      if (!isConfirmed())
+        log.warn(`no majority has confirmed the state in ${name} before the stop`);
       if (this.#isStopping) this.#lastBackupIndex = backup.position?.index ?? 0;
       await this.#writer.write(place, sealName({ at, bytes, recipients: target.recipients }));
       return { name, at, bytes };
     } finally {
+      unsubscribe();
       backup.release();
     }
   }

@@ -9,7 +9,9 @@ const CHECK_MS = 250;
 /** A backup fails if the target accepts no data for this long. */
 const STALL_MS = 2 * 60_000;
 /** How long the end of a backup waits for the consistency check, which takes under a second. */
-const CONFIRMATION_MS = 5_000;
+const CONFIRMATION_MS = 60_000;
+/** The same wait for a final backup, which is then stored without a confirmation. */
+const FINAL_CONFIRMATION_MS = 5_000;
 
 export interface Upload {
   readonly backup: Backup;
@@ -21,6 +23,8 @@ export interface Upload {
   readonly replacedBytesMax: number;
   /** Whether a majority has confirmed the state in the backup. */
   isConfirmed(): boolean;
+  /** Whether the node is stopping, and its last writes cannot be restored without this backup. */
+  isFinal(): boolean;
   /** Why the node should not continue, or null. */
   objection(): string | null;
 }
@@ -41,9 +45,7 @@ export async function uploadBackup(upload: Upload): Promise<number> {
     }
     // Overwrites during the remaining waits must not abort the backup.
     backup.release();
-    // The backup of a diverged node must not appear, because no replay could tell that it is wrong.
-    while (!upload.isConfirmed() && clock.now() - takenAt < CONFIRMATION_MS && !signal.aborted)
-      await new Promise<void>((resolve) => clock.after(CHECK_MS, resolve));
+    await awaitConfirmation(upload, signal);
     signal.throwIfAborted();
   }
   function problem(): string | null {
@@ -65,6 +67,18 @@ export async function uploadBackup(upload: Upload): Promise<number> {
   } finally {
     cancel();
     upload.signal.removeEventListener("abort", stop);
+  }
+}
+
+/** The backup of a diverged node must not appear, because no replay could tell that it is wrong. */
+async function awaitConfirmation(upload: Upload, signal: AbortSignal): Promise<void> {
+  const { clock } = upload;
+  const startedAt = clock.now();
+  while (!upload.isConfirmed() && !signal.aborted) {
+    const waitedMs = clock.now() - startedAt;
+    if (upload.isFinal() && waitedMs >= FINAL_CONFIRMATION_MS) return;
+    if (waitedMs >= CONFIRMATION_MS) throw new Error("no majority has confirmed this node's state");
+    await new Promise<void>((resolve) => clock.after(CHECK_MS, resolve));
   }
 }
 

@@ -1,6 +1,8 @@
 /** The schedule of full backups, without a log archive and on a fake clock. */
-import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { backupName, parseBackupName } from "../../src/backup/target.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
+import { chunksOf, restore } from "../core/kv/fixtures.ts";
 import { testJobs } from "../support/jobs.ts";
 import { startArchiver } from "./scheduled-node.ts";
 
@@ -20,12 +22,13 @@ function start({ source = {}, settings = {}, files = new Set<string>(), target =
     position: { index: ++index, term: 1, time: 0 },
     revision: index,
     replacedBytes: () => 0,
+    pieces: () => [],
     release() {},
   });
   const names = async (folder: string) =>
     [...files].flatMap((path) => (path.startsWith(folder) ? [path.split("/")[1]] : []));
   const archiver = startArchiver({
-    source: { backups: { begin }, store: { bumpRevision: 0 }, ...source },
+    source: { backups: { begin }, store: new KvStore(), ...source },
     target: {
       text: "there",
       recipients: "none",
@@ -132,4 +135,46 @@ test("a learner makes no backup, and warns if no voter makes one", async () => {
   await pass(11);
   expect([backups(), lines]).toEqual([[], [expect.stringContaining("no other member")]]);
   expect(archiver.restorableAgeMs).toBe(null);
+});
+
+describe("a backup that no majority has confirmed", () => {
+  async function unconfirmed() {
+    const files = new Set<string>();
+    const source = { store: new KvStore(), isConfirmed: vi.fn(() => false) };
+    const write = async (name, content) => {
+      await content.toArray();
+      files.add(name);
+    };
+    const node = start({ files, source, target: { write } });
+    await pass(1.5);
+    expect(source.isConfirmed).toHaveBeenCalled();
+    expect(node.backups()).toEqual([]);
+    return { ...node, ...source };
+  }
+
+  test("is stored once the confirmation arrives", async () => {
+    const { backups, isConfirmed } = await unconfirmed();
+    isConfirmed.mockReturnValue(true);
+    await pass(0);
+    expect(backups()).toHaveLength(1);
+  });
+
+  test("fails with a warning, and is retried", async () => {
+    const { backups, lines, isConfirmed } = await unconfirmed();
+    await pass(1);
+    expect(backups()).toEqual([]);
+    expect(lines).toEqual([expect.stringContaining("failed: no majority has confirmed")]);
+    isConfirmed.mockReturnValue(true);
+    await pass(2);
+    expect(backups()).toHaveLength(1);
+  });
+
+  test("is not confirmed by the state from a later snapshot", async () => {
+    const { backups, lines, isConfirmed, store } = await unconfirmed();
+    restore(store, chunksOf(new KvStore()));
+    isConfirmed.mockReturnValue(true);
+    await pass(0);
+    expect(backups()).toEqual([]);
+    expect(lines).toEqual([expect.stringContaining("a snapshot has replaced")]);
+  });
 });
