@@ -52,6 +52,8 @@ export interface BackupSource extends LogSource {
   readonly node: Pick<RaftNode<unknown>, "whenReached">;
   readonly store: LogSource["store"] & Pick<KvStore, "listen">;
   readonly backups: Pick<Backups, "begin">;
+  /** The timeout of a call to a member. */
+  readonly peerMs: number;
   /** See `backupRankOf`. */
   rank(): number | null;
   /** The number of voters. */
@@ -412,6 +414,7 @@ export class Archiver implements BackupHealth {
         clock,
         signal,
         replacedBytesMax: settings.queueBytesMax,
+        peerMs: source.peerMs,
         isConfirmed,
         isFinal: () => this.#isStopping && isUrgent(need),
         objection() {

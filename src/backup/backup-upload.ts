@@ -10,7 +10,9 @@ const CHECK_MS = 250;
 const STALL_MS = 2 * 60_000;
 /** How long the end of a backup waits for the consistency check, which takes under a second. */
 const CONFIRMATION_MS = 60_000;
-/** The same wait for a final backup, which is then stored without a confirmation. */
+/** The check needs up to three rounds, and each may wait for a member that does not respond. */
+const CONFIRMATION_ROUNDS = 5;
+/** The wait of a final backup, which is then stored without a confirmation. */
 const FINAL_CONFIRMATION_MS = 5_000;
 
 export interface Upload {
@@ -21,6 +23,8 @@ export interface Upload {
   readonly signal: AbortSignal;
   /** A running backup keeps overwritten values in memory, up to this size. */
   readonly replacedBytesMax: number;
+  /** The timeout of a call to a member. */
+  readonly peerMs: number;
   /** Whether a majority has confirmed the state in the backup. */
   isConfirmed(): boolean;
   /** Whether the node is stopping, and its last writes cannot be restored without this backup. */
@@ -37,15 +41,18 @@ export async function uploadBackup(upload: Upload): Promise<number> {
   const stop = (): void => controller.abort(upload.signal.reason);
   if (upload.signal.aborted) stop();
   upload.signal.addEventListener("abort", stop);
-  let [bytes, takenAt] = [0, clock.now()];
+  let bytes = 0;
+  let takenAt: number = clock.now();
   async function* pieces(): AsyncGenerator<Uint8Array> {
     for await (const piece of backup.pieces()) {
       [bytes, takenAt] = [bytes + piece.length, clock.now()];
       yield piece;
     }
-    // Overwrites during the remaining waits must not abort the backup.
+    // Overwrites during the remaining waits must not abort the backup, and a wait is no stall.
     backup.release();
+    takenAt = Number.POSITIVE_INFINITY;
     await awaitConfirmation(upload, signal);
+    takenAt = clock.now();
     signal.throwIfAborted();
   }
   function problem(): string | null {
@@ -74,10 +81,11 @@ export async function uploadBackup(upload: Upload): Promise<number> {
 async function awaitConfirmation(upload: Upload, signal: AbortSignal): Promise<void> {
   const { clock } = upload;
   const startedAt = clock.now();
+  const timeoutMs = Math.max(CONFIRMATION_MS, CONFIRMATION_ROUNDS * upload.peerMs);
   while (!upload.isConfirmed() && !signal.aborted) {
     const waitedMs = clock.now() - startedAt;
     if (upload.isFinal() && waitedMs >= FINAL_CONFIRMATION_MS) return;
-    if (waitedMs >= CONFIRMATION_MS) throw new Error("no majority has confirmed this node's state");
+    if (waitedMs >= timeoutMs) throw new Error("no majority has confirmed this node's state");
     await new Promise<void>((resolve) => clock.after(CHECK_MS, resolve));
   }
 }

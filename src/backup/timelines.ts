@@ -181,9 +181,10 @@ export function beginningOf(
   revision: number,
 ): number {
   const { at = 0, label } = backups[0] ?? {};
-  // The origin may be lost, so any cluster that does not descend from this one may precede it.
-  const hasOtherRoot = all.some((each) => each.parent === null && each.cluster !== cluster);
-  const mayHavePredecessor = isFork || (parent ?? listing.origin) !== null || hasOtherRoot;
+  // The origin may be lost, so any cluster with an earlier backup may be the predecessor.
+  const isEarlier = (other: Timeline): boolean =>
+    other.cluster !== cluster && other.backups.some((backup) => backup.at <= at);
+  const mayHavePredecessor = isFork || (parent ?? listing.origin) !== null || all.some(isEarlier);
   return mayHavePredecessor && revision <= (label?.revision ?? revision) ? at : 0;
 }
 

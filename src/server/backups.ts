@@ -49,6 +49,7 @@ function backupSourceOf(parts: NodeComponents): BackupSource {
     store: parts.store,
     disk: parts.disk,
     wal: opened.wal,
+    peerMs: service.timeouts.peerMs,
     voters: () => opened.node.currentMembers().configuration.voters.length,
     rank() {
       const { voters } = opened.node.currentMembers().configuration;

@@ -138,9 +138,9 @@ test("a learner makes no backup, and warns if no voter makes one", async () => {
 });
 
 describe("a backup that no majority has confirmed", () => {
-  async function unconfirmed() {
+  async function unconfirmed(peerMs = 500) {
     const files = new Set<string>();
-    const source = { store: new KvStore(), isConfirmed: vi.fn(() => false) };
+    const source = { store: new KvStore(), peerMs, isConfirmed: vi.fn(() => false) };
     const write = async (name, content) => {
       await content.toArray();
       files.add(name);
@@ -157,6 +157,15 @@ describe("a backup that no majority has confirmed", () => {
     isConfirmed.mockReturnValue(true);
     await pass(0);
     expect(backups()).toHaveLength(1);
+  });
+
+  test("waits for three rounds of the check, each of which may wait for a member", async () => {
+    const { backups, lines, isConfirmed } = await unconfirmed(MINUTE);
+    await pass(3);
+    isConfirmed.mockReturnValue(true);
+    await pass(0);
+    expect(backups()).toHaveLength(1);
+    expect(lines.join()).not.toContain("failed");
   });
 
   test("fails with a warning, and is retried", async () => {

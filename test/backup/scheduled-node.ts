@@ -16,6 +16,7 @@ export function startArchiver({ source, target, settings, jobs, lines }): Archiv
       clusterId: () => "abcd",
       origin: () => null,
       isQuarantined: () => false,
+      peerMs: 500,
       isConfirmed: () => true,
       divergences: () => 0,
       ...source,

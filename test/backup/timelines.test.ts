@@ -6,6 +6,7 @@ import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { findFork } from "../../src/backup/archive-survey.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { readStore } from "../../src/backup/read-store.ts";
+import { beginningOf, listTimelines } from "../../src/backup/timelines.ts";
 import { formatChoices } from "../../src/cli/choices.ts";
 import { inProcess } from "../cli/in-process.ts";
 import { key } from "../core/kv/fixtures.ts";
@@ -85,6 +86,8 @@ describe("a line of restores", () => {
     await expect(valueAt(b.backup, at(25))).rejects.toThrow(/begins with revision 2 at .*:01:40/);
     expect(await valueAt(a.backup, at(25))).toBe("a3");
     expect(await valueAt(b.backup, at(100))).toBe("a2");
+    const timelines = await listTimelines(new FolderTarget(a.folder));
+    expect(timelines.map((each) => beginningOf(each, 1))).toEqual([0, at(100).at.getTime()]);
   });
 
   test("warns about what a choice leaves out", async () => {

@@ -231,6 +231,7 @@ export class ArchiveRun {
         // With --restore-from, only the first member knows it.
         origin: () => (node.id === IDS[0] ? this.#eras.at(-1).origin : null),
         isQuarantined: () => check.isCorrupt,
+        peerMs: service.timeouts.peerMs,
         isConfirmed: (commands) => (check.agreed ?? 0) >= commands,
         divergences: () => check.divergences,
       },
