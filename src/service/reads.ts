@@ -30,7 +30,6 @@ import type { Scheduler } from "../lib/scheduler.ts";
 import { listMemoryBytes, WINDOW_BYTES, workingMemoryBytes } from "../net/request/limits.ts";
 import {
   reserveBeyondEstimate,
-  checkResultFits,
   inSlices,
   resultBytesMax,
   waitForFirstSlice,
@@ -189,11 +188,8 @@ export class Reads {
         VERSION_COPY_BYTES,
       );
     const { found, ...listing } = await this.#read(
-      { call, revision: at, needs: [rangeRequirement(query, "read")], memory },
-      (revision) => {
-        checkResultFits(call, call.scope?.reservedBytes ?? 0);
-        return store.readQuery(query, revision, bytesMax);
-      },
+      { call, revision: at, needs: [rangeRequirement(query, "read")], memory, isUnpaged: true },
+      (revision) => store.readQuery(query, revision, bytesMax),
     );
     this.#deps.traffic.onRead(call, query.key, found?.bytes ?? 0);
     if (found === null) throw tooLarge(bytesMax);
@@ -260,8 +256,8 @@ export class Reads {
     const bytes = returnedBytes(store, command, bytesMax);
     await waitForFirstSlice(scheduler, call, workingMemoryBytes(bytes));
     permissions.authorize(call, "user");
-    checkResultFits(call, bytes);
-    const result = await inSlices(scheduler, call, store.readTxn(txn, userOf(call), bytesMax));
+    const slices = store.readTxn(txn, userOf(call), bytesMax);
+    const result = await inSlices(scheduler, { ...call, resultBytes: bytes }, slices);
     permissions.recordResult(call, command, result);
     if (!result.ok) throw refusalError(result);
     this.#deps.traffic.onRead(call, firstKeyOf(txn), readBytesOf(result.txn));
@@ -329,7 +325,7 @@ export class Reads {
   }
 
   async #read<Found>(
-    { call, revision, needs, memory }: ReadOptions,
+    { call, revision, needs, memory, isUnpaged = false }: ReadOptions,
     read: (revision: number) => IncrementalRead<Found>,
   ): Promise<RangeResult<Found>> {
     const how = await this.waitAndAuthorize(call);
@@ -340,9 +336,10 @@ export class Reads {
     const storeRevision = store.revision;
     const at = revision ?? storeRevision;
     checkRevisionReadable(store, at);
+    const bytes = isUnpaged ? (call.scope?.reservedBytes ?? 0) : 0;
     return {
       ...how,
-      found: await inSlices(scheduler, call, read(at)),
+      found: await inSlices(scheduler, { ...call, resultBytes: bytes }, read(at)),
       revision: at,
       storeRevision,
     };
@@ -356,6 +353,8 @@ interface ReadOptions {
   readonly needs: readonly AccessRequirement[];
   /** Estimates the memory for the result and its response. Omitted for small results. */
   readonly memory?: () => number;
+  /** Whether the result can be so large that it needs the free memory of the process. */
+  readonly isUnpaged?: boolean;
 }
 
 function bytesOf(items: readonly (KeyValue | null)[]): number {

@@ -102,8 +102,8 @@ export class MemoryBudget {
   }
 
   /** A result that exceeds the `work` pool needs memory that other consumers are not using. */
-  canHold(bytes: number): boolean {
-    return bytes <= this.sizeOf("work") || (this.#limits.isFree?.(bytes) ?? true);
+  canHold(bytes: number, missingBytes = bytes): boolean {
+    return bytes <= this.sizeOf("work") || (this.#limits.isFree?.(missingBytes) ?? true);
   }
 
   hasRoom(pool: Pool, client: string, bytes = 1): boolean {

@@ -25,16 +25,24 @@ export async function waitForFirstSlice(
   if (error !== null) throw error;
 }
 
-/** Runs the first slice immediately, and schedules the others. Await `waitForFirstSlice` first. */
+/**
+ * Runs the first slice immediately, and schedules the others. Await `waitForFirstSlice` first.
+ * Rejects with OVERLOADED if a result of `resultBytes` does not fit in memory.
+ */
 export async function inSlices<Result>(
   scheduler: Scheduler,
-  call: Call,
+  call: Call & { readonly resultBytes?: number },
   slices: IncrementalRead<Result>,
 ): Promise<Result> {
+  const { resultBytes = 0 } = call;
+  const memory = call.scope?.layer.memory;
+  if (memory?.canHold(resultBytes) === false) throw noMemoryError();
   let next = slices.next();
   while (next.done !== true) {
     await nextSlice(scheduler, "a long read");
-    const error = abortReason(scheduler, call);
+    // Writes may have taken the memory that was free at the start.
+    const isFull = memory?.canHold(resultBytes, 0) === false;
+    const error = isFull ? noMemoryError() : abortReason(scheduler, call);
     next = error === null ? slices.next() : slices.throw(error);
   }
   return next.value;
@@ -43,11 +51,6 @@ export async function inSlices<Result>(
 /** The largest result that may be built in one piece: the `work` pool, but at least 24 MiB. */
 export function resultBytesMax({ scope }: Call): number {
   return Math.max(scope?.layer.memory.sizeOf("work") ?? 0, 24 * 1024 * 1024);
-}
-
-/** Call this just before a result is built. Throws OVERLOADED if it does not fit in memory now. */
-export function checkResultFits({ scope }: Call, bytes: number): void {
-  if (scope?.layer.memory.canHold(bytes) === false) throw noMemoryError();
 }
 
 /** Accounts for a result that exceeds its reservation. Throws `errorOf()` if there is no room. */

@@ -32,8 +32,8 @@ export function freeMemory(
   let lowestBytes = 0;
   const has = (bytes: number): boolean => {
     const isFree = (): boolean => memory.freeBytes() >= bytes + garbageBytes;
-    if (!isFree()) memory.collectGarbage();
-    lowestBytes = memory.allocatedBytes();
+    if (isFree()) return true;
+    memory.collectGarbage();
     return isFree();
   };
   const check = (): void => {
@@ -42,7 +42,9 @@ export function freeMemory(
     const bytes = memory.allocatedBytes();
     lowestBytes = Math.min(lowestBytes, bytes);
     // A node whose memory is all in use would otherwise collect at every check.
-    if (bytes - lowestBytes >= garbageBytes / 2) has(BURST_BYTES);
+    if (bytes - lowestBytes < garbageBytes / 2) return;
+    has(BURST_BYTES);
+    lowestBytes = memory.allocatedBytes();
   };
   return { check, has };
 }

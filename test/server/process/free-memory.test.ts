@@ -45,3 +45,12 @@ test("garbage counts as free for a large result, but the allowance for it does n
   work(50, 1);
   expect([free.has(136 * MIB), free.has(137 * MIB)]).toEqual([true, false]);
 });
+
+test("the checks of a large read do not postpone collections", () => {
+  const { free, work } = processOf(256, 150);
+  for (let slice = 0; slice < 100; slice++) {
+    work(1, 1);
+    free.has(0);
+  }
+  expect(work(0, 0)).toEqual(processOf(256, 150).work(100, 1));
+});
