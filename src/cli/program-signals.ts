@@ -33,7 +33,7 @@ export function onProgramSignal(
   const witness = new Witness();
   const spreading = new Set<NodeJS.Signals>();
   const judge = async (signal: NodeJS.Signals): Promise<boolean> => {
-    const since = performance.now() - SPREAD_MS;
+    const since = idleMs() - SPREAD_MS;
     spreading.add(signal);
     await sleep(SPREAD_MS, null, { ref: false });
     const isForGroup = await witness.hasSeen(constants.signals[signal], since);
@@ -50,6 +50,11 @@ export function onProgramSignal(
     for (const signal of SIGNALS) process.off(signal, listener);
     witness.dismiss();
   };
+}
+
+/** The clock of the witness. It stops while this process is too busy to receive its own signal. */
+function idleMs(): number {
+  return performance.nodeTiming.idleTime;
 }
 
 class Witness {
@@ -80,11 +85,11 @@ class Witness {
     for (const emitter of [shell, shell.stdin]) emitter.on("error", () => {});
     createInterface(shell.stdout).on("line", (line) => {
       if (line === "") this.#waiting.shift()?.();
-      else this.#seenAt.set(Number(line), performance.now());
+      else this.#seenAt.set(Number(line), idleMs());
     });
     shell.on("close", (_code, signal) => {
       // Any signal can end the shell before it has set its traps.
-      if (signal !== null) this.#seenAt.set(constants.signals[signal], performance.now());
+      if (signal !== null) this.#seenAt.set(constants.signals[signal], idleMs());
       this.#input &&= signal === null ? null : unlessRefused(() => this.#start());
       for (const resolve of this.#waiting.splice(0)) resolve();
     });

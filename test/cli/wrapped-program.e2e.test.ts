@@ -61,8 +61,8 @@ const REPORTER = `const { signals } = require("node:os").constants;
   setInterval(() => {}, 60_000);
   console.log(process.pid);`;
 
-async function startReporter(wrapper: Wrapper) {
-  const running = wrap(wrapper, [process.execPath, "-e", REPORTER]);
+async function startReporter(wrapper: Wrapper, line?: string) {
+  const running = wrap(wrapper, [process.execPath, "-e", REPORTER], line);
   await until("the program runs", () => running.stdout !== "");
   const received = () => sorted(running.stdout.trim().split("\n").slice(1).map(Number));
   const expectOnce = async (signals: readonly number[]) => {
@@ -155,6 +155,22 @@ describe.runIf(canRun)("a signal to the command alone reaches the program once",
     expect(await running.code).toBe(7);
     expect(readFileSync(`/proc/${Number(running.stdout)}/stat`, "utf8")).toMatch(/\) [RS] /);
   });
+});
+
+test.runIf(canRun)("a command that is busy does not repeat a signal to the group", async () => {
+  const preload = `delete process.env.NODE_OPTIONS;
+    process.on("SIGUSR2", () => require("node:child_process").execSync("sleep 0.3"));`;
+  writeFileSync(join(folder, "busy.cjs"), preload);
+  const line = 'NODE_OPTIONS="--require ./busy.cjs" exec "$@"';
+  const { pid, expectOnce } = await startReporter("lock", line);
+  // When it resumes, the command reads the report of its witness before it handles the signal.
+  process.kill(pid, "SIGSTOP");
+  await until("it stops", () => readFileSync(`/proc/${pid}/stat`, "utf8").includes(") T "));
+  process.kill(-pid, SIGUSR2);
+  await sleep(200);
+  process.kill(pid, "SIGCONT");
+  await sleep(500);
+  await expectOnce([SIGUSR2]);
 });
 
 test.runIf(canRun)("a file that was open only while the command loaded is not passed", async () => {
