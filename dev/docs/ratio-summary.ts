@@ -5,11 +5,11 @@ import type { Ratio } from "./ratios.ts";
 export const SUMMARY_ROWS: readonly string[] = [
   "HTTP: POST, 64 clients",
   "HTTP: GET, 64 clients",
+  "Put, 1 client",
   "Put, 64 clients",
   "Kubernetes: updates",
   "Light, new nodes: put",
   "Light, warm nodes: put",
-  "HTTP: first 500 calls",
   "Watch delay, median",
   "Failover, equal timeouts",
   "Idle CPU, share of a core",
