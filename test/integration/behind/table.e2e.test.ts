@@ -12,7 +12,8 @@ import { interceptWrites, startServers } from "./servers.ts";
 /** Only a failing row waits this long. A long poll that ends with 304 also fails its row. */
 const SILENCE_MAX_MS = 90_000;
 
-vi.setConfig({ maxConcurrency: 6 });
+// All clusters share one event loop. With more of them, a busy machine causes elections.
+vi.setConfig({ maxConcurrency: 3 });
 beforeAll(interceptWrites);
 
 let lastStart = Promise.resolve();
