@@ -7,7 +7,7 @@
  * ms. V8 14.8 counts byte arrays toward the global limit instead. Older versions need a flag for
  * that.
  *
- * The compilers keep their defaults. Optimizing earlier costs a restarted node a quarter more CPU
+ * The compilers keep their thresholds. Optimizing earlier costs a restarted node a quarter more CPU
  * time, which competes with its requests.
  */
 import { constants, type PerformanceNodeEntry, PerformanceObserver } from "node:perf_hooks";
@@ -34,6 +34,11 @@ const ACCOUNTED = "--external-memory-accounted-in-global-limit";
 const KEEPS_CLASSES = "--retain-maps-for-n-gc=100";
 /** V8 shrinks an idle heap after 8 seconds. This makes it wait as long as idle-collector.ts. */
 const SHRINKS_LATE = "--memory-reducer-delay-ms=60000";
+/**
+ * Node.js 22 to 26 can crash if a collection starts during a fast API call. Writing a string to a
+ * Buffer is such a call, and allocates memory to flatten the string.
+ */
+export const NO_FAST_API_CALLS = "--no-turbo-fast-api-calls";
 
 interface Collection extends PerformanceNodeEntry {
   readonly detail: { readonly kind: number };
@@ -81,6 +86,7 @@ export function setV8Flags(): void {
   };
   set();
   setFlagsFromString(KEEPS_CLASSES);
+  setFlagsFromString(NO_FAST_API_CALLS);
   if (isAtLeast(process.versions.v8, 14, 6)) setFlagsFromString(SHRINKS_LATE);
   const observer = new PerformanceObserver((list) => {
     const kinds = (list.getEntries() as Collection[]).map(({ detail }) => detail.kind);

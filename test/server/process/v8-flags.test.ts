@@ -20,6 +20,31 @@ describe("V8 flags", () => {
     expect(() => execFileSync(process.execPath, ["--no-such-flag", "--eval", "0"])).toThrow();
   });
 
+  test("a node survives a collection that deoptimizes the caller of a Buffer method", () => {
+    const module = new URL("../../../src/server/process/v8-flags.ts", import.meta.url);
+    // The optimized code refers to a dead callback. Flattening a long string then collects it.
+    const script = `
+      import { setV8Flags } from ${JSON.stringify(module)};
+      setV8Flags();
+      const buffer = Buffer.alloc(8);
+      function write(text, callback) {
+        callback?.();
+        return buffer.latin1Write(text);
+      }
+      function optimize() {
+        const callback = () => {};
+        for (let i = 0; i < 200_000; i++) write("text", i % 2 ? callback : undefined);
+      }
+      %NeverOptimizeFunction(optimize);
+      optimize();
+      let written = 0;
+      for (let i = 0; i < 50; i++) written += write("x".repeat(4_000_000));
+      process.stdout.write(String(written));`;
+    const flags = ["--allow-natives-syntax", "--gc-global", "--no-concurrent-recompilation"];
+    const args = [...flags, "--input-type=module", "--eval", script];
+    expect(execFileSync(process.execPath, args, { encoding: "utf8", stdio: "pipe" })).toBe("400");
+  });
+
   test("the flag that counts byte arrays is set only from V8 13.6 to 14.7", () => {
     expect(gcFlags("12.4.254.21-node.33", HEAP)).not.toContain(ACCOUNTED);
     expect(gcFlags("13.6.233.10-node.28", HEAP)).toContain(ACCOUNTED);
