@@ -3,7 +3,6 @@ import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { defineConfig } from "vitest/config";
 import { BaseSequencer, type ProjectConfig, type TestSpecification } from "vitest/node";
-import { NO_FAST_API_CALLS } from "./src/server/process/v8-flags.ts";
 import { transitiveImports } from "./test/support/import-graph.ts";
 import { sized } from "./test/support/sized.ts";
 import { E2E_WORKERS, FAST_WORKERS } from "./test/support/workers.ts";
@@ -19,7 +18,8 @@ const report = process.env["TEST_REPORT"];
 const common = {
   maxWorkers: FAST_WORKERS,
   // Helper threads of the garbage collector waste CPU time when all cores are busy.
-  execArgv: ["--single-threaded-gc", "--min-semi-space-size=32", NO_FAST_API_CALLS],
+  // Fast API calls can crash a worker: see src/server/process/v8-flags.ts.
+  execArgv: ["--single-threaded-gc", "--min-semi-space-size=32", "--no-turbo-fast-api-calls"],
   env: {
     // Tests start hundreds of processes, and compiling is most of the cost of each.
     NODE_COMPILE_CACHE: join(ROOT, "node_modules/.cache/node"),

@@ -38,7 +38,7 @@ const SHRINKS_LATE = "--memory-reducer-delay-ms=60000";
  * Node.js 22 to 26 can crash if a collection starts during a fast API call. Writing a string to a
  * Buffer is such a call, and allocates memory to flatten the string.
  */
-export const NO_FAST_API_CALLS = "--no-turbo-fast-api-calls";
+const NO_FAST_API_CALLS = "--no-turbo-fast-api-calls";
 
 interface Collection extends PerformanceNodeEntry {
   readonly detail: { readonly kind: number };
