@@ -14,6 +14,7 @@ export const RELEASES = [
   { commit: "5cd175f", format: 5, readBytesMax: 16 * MIB },
   { commit: "09617ae", format: 5, readBytesMax: 16 * MIB },
   { commit: "a7465a3", format: 5, readBytesMax: 16 * MIB },
+  { commit: "99df54a", format: 5, readBytesMax: 16 * MIB },
 ] as const;
 
 export interface Recorded {
