@@ -13,6 +13,8 @@ export interface Nemesis {
   readonly track: Track;
   /** Why this machine cannot inject the fault, or null if it can. */
   readonly missing: string | null;
+  /** Whether a run injects it only once, because it keeps the rest of its track waiting. */
+  readonly isOnce?: boolean;
   /** Injects the fault, waits, and then heals it. */
   inject(context: FaultContext): Promise<void>;
 }
@@ -101,7 +103,8 @@ function shuffledCycle(
   return (track) => {
     let deck = decks.get(track) ?? [];
     if (deck.length === 0) {
-      deck = context.shuffled(nemeses.filter((nemesis) => nemesis.track === track));
+      const left = decks.has(track) ? nemeses.filter(({ isOnce }) => !isOnce) : nemeses;
+      deck = context.shuffled(left.filter((nemesis) => nemesis.track === track));
     }
     const next = deck.pop() ?? null;
     decks.set(track, deck);

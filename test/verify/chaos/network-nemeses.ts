@@ -1,4 +1,5 @@
 /** Network faults: partitions, one-way loss, delays, resets and replayed requests. */
+import { STALE_AFTER_MS } from "./application-checks.ts";
 import type { ChaosNode } from "./chaos-node.ts";
 import type { FaultContext } from "./fault-context.ts";
 import type { Nemesis } from "./nemesis.ts";
@@ -8,6 +9,13 @@ export const networkNemeses: readonly Nemesis[] = [
     isolate(context, context.random.pick(context.nodes));
     await context.hold(1_000, 2_500);
   }),
+  {
+    ...network("isolate one for long", async (context) => {
+      isolate(context, context.random.pick(context.nodes));
+      await context.hold(STALE_AFTER_MS + 8_000, STALE_AFTER_MS + 12_000);
+    }),
+    isOnce: true,
+  },
   network("isolate the leader", async (context) => {
     const leader = await context.leader();
     if (leader !== null) isolate(context, context.node(leader));

@@ -3,6 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Agent } from "undici";
 import type { Prng } from "../../support/prng.ts";
+import { ApplicationWorkload } from "./application-workload.ts";
 import { BankWorkload } from "./bank-workload.ts";
 import type { OnDisk } from "./expected-changes.ts";
 import { CounterWorkload } from "./counter-workload.ts";
@@ -41,6 +42,7 @@ export class Workloads {
       new LeaseWorkload(context),
       new LockWorkload(context),
       new EtcdWorkload(context, revision),
+      new ApplicationWorkload(context),
     ];
   }
 
