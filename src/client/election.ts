@@ -1,10 +1,10 @@
 /** Leader election among client processes. The leader holds the lock with the election's name. */
 import type { Caller, CallOptions } from "./caller.ts";
-import { QuorateError } from "./error.ts";
-import { type Entries, follow, type Followed, type Projection } from "./follow.ts";
+import { follow, type Followed } from "./follow.ts";
+import { type Leader, leaderView } from "./leader-view.ts";
 import { acquireLock } from "./lock-acquisition.ts";
-import { type Guard, holderToken, type Lock, stripOwnerSuffix, lockQueuePrefix } from "./locks.ts";
-import { type Entry, validateKey } from "./values.ts";
+import { type Guard, type Lock, lockQueuePrefix } from "./locks.ts";
+import { validateKey } from "./values.ts";
 
 export interface CampaignOptions {
   /**
@@ -13,14 +13,6 @@ export interface CampaignOptions {
   readonly ttlMs?: number | undefined;
   /** Aborts the campaign, which rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
-}
-
-/** The current leader of an election. */
-export interface Leader {
-  /** The value that the leader passed to `campaign`. */
-  readonly candidate: string;
-  /** The fencing token, which is greater than that of any earlier leader. */
-  readonly token: number;
 }
 
 /** The leadership of this process, which is renewed until it resigns. */
@@ -87,45 +79,9 @@ export class Election {
 
   /** Tracks the current leader. The value is null while there is none. */
   async observe(): Promise<Followed<Leader | null>> {
-    const view = leaderView(this.#caller, this.name);
-    const followed = await follow(this.#caller, { prefix: lockQueuePrefix(this.name) }, view);
+    const prefix = lockQueuePrefix(this.name);
+    const followed = await follow(this.#caller, { prefix }, leaderView(this.#caller, prefix));
     this.#hasClusterResponded = true;
     return followed;
   }
-}
-
-/**
- * Derives the leader from the lock queue. The oldest key leads only after it has been claimed by a
- * put while it is the oldest, which never happens for a dead candidate. Claims from before the
- * watch started are not visible in the keys, so they are fetched from a node.
- */
-function leaderView(caller: Caller, name: string): Projection<Leader | null> {
-  let claimedToken: number | null = null;
-  return {
-    async onEvent(event, queue, signal) {
-      const first = oldestIn(queue);
-      if (first === null) return;
-      if (event.type === "put" && event.key === first.key) claimedToken = first.createRevision;
-      if (event.type !== "synced") return;
-      claimedToken = await holderToken(caller, name, { signal }).catch((error: unknown) => {
-        // Safe to ignore, because a live leader claims its key again with its next renewal.
-        if (error instanceof QuorateError) return claimedToken;
-        throw error;
-      });
-    },
-    read(queue) {
-      const first = oldestIn(queue);
-      if (first === null || first.createRevision !== claimedToken) return null;
-      return { candidate: stripOwnerSuffix(first.value), token: first.createRevision };
-    },
-    isSame: (before, now) => before?.token === now?.token,
-  };
-}
-
-function oldestIn(queue: Entries): Entry | null {
-  let first = null;
-  for (const entry of queue.values()) {
-    if (first === null || entry.createRevision < first.createRevision) first = entry;
-  }
-  return first;
 }

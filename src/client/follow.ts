@@ -1,16 +1,21 @@
 /** A copy of a key, or of all keys with a prefix, that a watch keeps up to date. */
 import type { Caller } from "./caller.ts";
+import { Freshness } from "./freshness.ts";
+import { LinkedController } from "./linked-controller.ts";
 import type { Entry } from "./values.ts";
-import { watch, type WatchOptions } from "./watch.ts";
-import type { WatchEvent } from "./watch-stream.ts";
+import { batchesOf, checkOptions, rangeOf, type WatchHooks, type WatchOptions } from "./watch.ts";
 
 export type Entries = ReadonlyMap<string, Entry>;
 
 /** Derives the value of a `Followed` from the watched keys. */
 export interface Projection<T> {
-  readonly read: (entries: Entries) => T;
-  /** Called before `read`, with each event from `synced` on. */
-  readonly onEvent?: (event: WatchEvent, entries: Entries, signal: AbortSignal) => Promise<void>;
+  /** Called with the keys at a revision: after each list, and after each later change. */
+  readonly read: (entries: Entries, revision: number) => T;
+  /** Called between each list and its `read`. It may reorder the entries. */
+  readonly prepare?: (
+    entries: Map<string, Entry>,
+    list: { readonly revision: number; readonly signal: AbortSignal },
+  ) => Promise<void>;
   /** Whether two values are equal, in which case iterators are not notified. */
   readonly isSame: (before: T, now: T) => boolean;
 }
@@ -22,30 +27,34 @@ export interface Projection<T> {
  */
 export class Followed<T> {
   #value: T;
-  #isStale = true;
   /** The number of values published so far. */
   #count = 0;
   #next = Promise.withResolvers<void>();
   /** The error that ended the watch, or null while the watch runs. */
   #end: { readonly error: unknown } | null = null;
   readonly #closing = new AbortController();
+  /** Also aborted after a permanent error. */
+  readonly #running = new LinkedController(this.#closing.signal);
+  readonly #freshness: Freshness;
 
   constructor(caller: Caller, range: Pick<WatchOptions, "key" | "prefix">, view: Projection<T>) {
-    this.#value = view.read(new Map());
+    checkOptions(range);
+    this.#value = view.read(new Map(), 0);
+    this.#freshness = new Freshness(caller, rangeOf(range), this.#running.signal);
     void this.#run(caller, range, view);
   }
 
-  /** The latest known value. */
+  /** The latest known value, which is the cluster's state at one revision. */
   get value(): T {
     return this.#value;
   }
 
   /**
-   * Whether the value may be outdated because the watch is disconnected. A silently dropped
-   * connection is detected within 45 seconds.
+   * Whether the value may be outdated. While this is false, the value includes every change that
+   * was acknowledged more than 30 seconds ago.
    */
   get isStale(): boolean {
-    return this.#isStale;
+    return this.#freshness.isStale;
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<T, void, void> {
@@ -72,39 +81,47 @@ export class Followed<T> {
     range: Pick<WatchOptions, "key" | "prefix">,
     view: Projection<T>,
   ): Promise<void> {
-    const { signal } = this.#closing;
-    const onCurrent = (isCurrent: boolean) => (this.#isStale = !isCurrent);
-    // No retries before the first value: the caller cannot close this object until then.
-    const mayRetry = () => this.#count > 0;
-    const options = { ...range, initial: true, signal, onCurrent, mayRetry };
+    const { signal } = this.#running;
     let entries = new Map<string, Entry>();
     let isSynced = false;
+    const hooks: WatchHooks = {
+      // No retries before the first value: the caller cannot close this object until then.
+      mayRetry: () => this.#count > 0,
+      onListed: async (listed) => {
+        await view.prepare?.(entries, { revision: listed.revision, signal });
+        isSynced = true;
+        this.#publish(view, entries, listed.revision);
+        this.#freshness.onListed(listed);
+      },
+      onConnect: (stream) => this.#freshness.onConnect(stream),
+      onDisconnect: () => this.#freshness.onDisconnect(),
+    };
     try {
-      for await (const event of watch(caller, options)) {
-        if (event.type === "progress") continue;
-        if (event.type === "put") entries.set(event.key, event);
-        if (event.type === "delete" || event.type === "expire") entries.delete(event.key);
-        if (event.type === "reset") {
-          entries = new Map();
-          isSynced = false;
-        }
-        if (event.type === "synced") {
-          isSynced = true;
-          this.#isStale = false;
+      // This body must not await: other code could then see a part of a revision.
+      for await (const batch of batchesOf(caller, { ...range, initial: true, signal, hooks })) {
+        for (const event of batch.events) {
+          if (event.type === "put") entries.set(event.key, event);
+          if (event.type === "delete" || event.type === "expire") entries.delete(event.key);
+          if (event.type === "reset") {
+            entries = new Map();
+            isSynced = false;
+          }
         }
         if (!isSynced) continue;
-        if (view.onEvent !== undefined) await view.onEvent(event, entries, signal);
-        this.#publish(view, entries);
+        const hasChanges = batch.events.some((event) => "key" in event);
+        if (hasChanges) this.#publish(view, entries, batch.revision);
+        this.#freshness.onApplied(batch);
       }
     } catch (error) {
+      this.#running.abort();
       this.#end = { error }; // The iterators rethrow it.
       this.#next.resolve();
     }
   }
 
-  #publish({ read, isSame }: Projection<T>, entries: Entries): void {
+  #publish({ read, isSame }: Projection<T>, entries: Entries, revision: number): void {
     const before = this.#value;
-    this.#value = read(entries);
+    this.#value = read(entries, revision);
     if (this.#count > 0 && isSame(before, this.#value)) return;
     this.#count += 1;
     this.#next.resolve();

@@ -10,10 +10,11 @@ export type {
   MemberChanges,
   NewMember,
 } from "./cluster.ts";
-export type { CampaignOptions, Election, Leader, Leadership } from "./election.ts";
+export type { CampaignOptions, Election, Leadership } from "./election.ts";
 export { type Outcome, QuorateError } from "./error.ts";
 export type { ErrorCode } from "./error-code.ts";
 export type { Entries, Followed } from "./follow.ts";
+export type { Leader } from "./leader-view.ts";
 export type { Lease, LeaseKeys, Leases, LeaseState } from "./leases.ts";
 export type { CountOptions, ListAllOptions, ListOptions, Page, RangeOptions } from "./lists.ts";
 export type { Guard, Lock, LockOptions, LockState } from "./locks.ts";

@@ -158,17 +158,6 @@ export async function withLock<T>(lock: Lock, work: (lock: Lock) => Promise<T> |
   }
 }
 
-/** Returns the token of the lock's holder, or null if it has none. */
-export async function holderToken(
-  caller: Caller,
-  name: string,
-  options: CallOptions,
-): Promise<number | null> {
-  const call = { kind: "read", method: "GET", path: keyPath("locks", name) } as const;
-  const { holder } = await caller.call<LockState>(call, options);
-  return holder?.token ?? null;
-}
-
 /** The prefix of the keys of all clients that hold the lock or wait for it. */
 export function lockQueuePrefix(name: string): string {
   return `locks/${encodeURIComponent(name)}/`;

@@ -5,11 +5,13 @@
  * The initial keys are listed at one revision, which is the first resume point.
  */
 import type { Caller } from "./caller.ts";
+import { now } from "./clock.ts";
 import { isTransient, QuorateError } from "./error.ts";
 import type { HttpRequest, HttpStream } from "./http-client.ts";
 import { LinkedController } from "./linked-controller.ts";
-import { listAll, listPage } from "./lists.ts";
+import { listAll, listPage, type RangeOptions } from "./lists.ts";
 import { backoffMs, pause } from "./retries.ts";
+import type { Confirmation } from "./revision-probe.ts";
 import { validateKey, buildQueryString, validateString, validateInteger } from "./values.ts";
 import { type Batch, decodeBatches, putEventOf, type WatchEvent } from "./watch-stream.ts";
 
@@ -32,27 +34,34 @@ export interface WatchOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Watch options with the internal hooks that `follow` uses. */
+/** The calls through which `follow` tracks the state of its watch. */
+export interface WatchHooks {
+  /** Whether a started watch retries after a transient error. */
+  mayRetry(): boolean;
+  /** Called between the existing keys and `synced`. A rejection counts as a failure of the list. */
+  onListed(listed: Confirmation): Promise<void>;
+  /** Aborting `stream` makes the watch reconnect at once, without a call of `onDisconnect`. */
+  onConnect(stream: AbortController): void;
+  onDisconnect(): void;
+}
+
 interface InternalWatchOptions extends WatchOptions {
-  /** Called with true when the watch has caught up, and with false when its stream ends. */
-  readonly onCurrent?: (isCurrent: boolean) => void;
-  /** Whether a started watch retries after a transient error. Defaults to true. */
-  readonly mayRetry?: () => boolean;
+  readonly signal: AbortSignal;
+  readonly hooks?: WatchHooks;
 }
 
 /** The resume point of a watch. */
 interface Position {
   /** All events up to this revision were sent. */
   revision: number;
-  /** The revision of the last `progress` or `synced` event. */
-  bookmark: number;
+  /** Whether that is still the caller's `since`, which the cluster may not have reached. */
+  isGiven: boolean;
   /** The ID of the cluster that the revisions belong to, or null if it is not known yet. */
   cluster: string | null;
 }
 
 /** How a watch starts, or restarts after a reset. */
 interface Start {
-  readonly signal: AbortSignal;
   readonly position: Position;
   readonly isReset: boolean;
 }
@@ -68,16 +77,13 @@ const KINDS: readonly unknown[] = ["put", "delete", "expire"];
  * unavailable (REVISION_COMPACTED or REVISION_IN_FUTURE). A started watch survives outages. If it
  * missed changes or its initial keys were interrupted, it sends `reset` and the existing keys.
  */
-export function watch(
-  caller: Caller,
-  options: InternalWatchOptions,
-): AsyncIterableIterator<WatchEvent> {
+export function watch(caller: Caller, options: WatchOptions): AsyncIterableIterator<WatchEvent> {
   checkOptions(options);
   const ending = new AbortController();
   async function* linkedEvents(): AsyncGenerator<WatchEvent, void, void> {
     const linked = new LinkedController(ending.signal, options.signal);
     try {
-      yield* eventsOf(caller, options, linked.signal);
+      yield* eventsOf(batchesOf(caller, { ...options, signal: linked.signal }));
     } finally {
       linked.unlink();
     }
@@ -103,13 +109,13 @@ export function watch(
   };
 }
 
-async function* eventsOf(
+/** Yields the changes of each revision together, and the existing keys one by one. */
+export async function* batchesOf(
   caller: Caller,
   options: InternalWatchOptions,
-  signal: AbortSignal,
-): AsyncGenerator<WatchEvent, void, void> {
-  const position: Position = { revision: options.since ?? 0, bookmark: -1, cluster: null };
-  const { initial = false, since, mayRetry = () => true } = options;
+): AsyncGenerator<Batch, void, void> {
+  const { initial = false, since, signal, hooks } = options;
+  const position: Position = { revision: since ?? 0, isGiven: since !== undefined, cluster: null };
   if (!initial && since === undefined) {
     position.cluster = await currentCluster(caller, signal);
     position.revision = await currentRevision(caller, options, signal);
@@ -119,35 +125,38 @@ async function* eventsOf(
   let hasStarted = false;
   let needsKeys = initial;
   for (let failures = 0; ; ) {
+    const connection = new LinkedController(signal);
     try {
-      const start: Start = { signal, position, isReset: hasStarted || !initial };
+      const start: Start = { position, isReset: hasStarted || !initial };
       for await (const event of needsKeys ? currentKeys(caller, options, start) : []) {
         hasStarted = true;
-        yield event;
+        yield { revision: event.revision, events: [event] };
       }
       needsKeys = false;
-      const stream = await caller.open(requestOf(options, position), { signal });
+      hooks?.onConnect(connection);
+      const stream = await caller.open(requestOf(options, position), { signal: connection.signal });
       hasStarted = true;
       needsKeys = isFromAnotherCluster(stream, position);
       for await (const batch of decodeBatches(stream.chunks)) {
         // Leaving the loop closes the stream.
         if (needsKeys) break;
         failures = 0;
-        yield* withoutRepeatedBookmarks(batch, position);
+        yield batch;
         position.revision = Math.max(position.revision, batch.revision);
-        // A node sends `progress` as soon as the watch has caught up.
-        if (batch.events.some(({ type }) => type === "progress")) options.onCurrent?.(true);
+        position.isGiven = false;
       }
     } catch (error) {
       signal.throwIfAborted();
+      if (connection.signal.aborted) continue;
       if (!(error instanceof QuorateError)) throw error;
-      const canRetry = hasStarted ? mayRetry() : performance.now() < startBy;
+      const canRetry = hasStarted ? (hooks?.mayRetry() ?? true) : performance.now() < startBy;
       const mayReset = hasStarted ? canRetry : since === undefined;
       if (POSITION_LOST.has(error.code) && mayReset) needsKeys = true;
       else if (!isTransient(error) || !canRetry) throw error;
     } finally {
-      options.onCurrent?.(false);
+      connection.unlink();
     }
+    hooks?.onDisconnect();
     failures += 1;
     await pause(backoffMs(failures), signal);
   }
@@ -162,28 +171,27 @@ function isFromAnotherCluster({ headers }: HttpStream, position: Position): bool
 }
 
 /** Filters out duplicate bookmarks. A node sends one at the start of every resumed stream. */
-function* withoutRepeatedBookmarks(
-  { events }: Batch,
-  position: Position,
-): Generator<WatchEvent, void, void> {
-  for (const event of events) {
-    if (event.type === "progress" || event.type === "synced") {
-      if (event.revision <= position.bookmark) continue;
-      position.bookmark = event.revision;
+async function* eventsOf(batches: AsyncIterable<Batch>): AsyncGenerator<WatchEvent, void, void> {
+  let bookmark = -1;
+  for await (const { events } of batches) {
+    for (const event of events) {
+      if (event.type === "progress" && event.revision <= bookmark) continue;
+      if (event.type === "progress" || event.type === "synced") bookmark = event.revision;
+      yield event;
     }
-    yield event;
   }
 }
 
 /** Yields the existing keys as puts at one revision, and makes that revision the resume point. */
 async function* currentKeys(
   caller: Caller,
-  options: WatchOptions,
-  { signal, position, isReset }: Start,
+  options: InternalWatchOptions,
+  { position, isReset }: Start,
 ): AsyncGenerator<WatchEvent, void, void> {
-  const { events } = options;
+  const { events, signal, hooks } = options;
   const range = rangeOf(options);
   const cluster = await currentCluster(caller, signal);
+  const sentAt = now();
   const revision = await currentRevision(caller, options, signal);
   if (isReset) yield { type: "reset", revision };
   if (events === undefined || events.includes("put")) {
@@ -191,8 +199,9 @@ async function* currentKeys(
       yield putEventOf(entry, null);
     }
   }
+  await hooks?.onListed({ revision, sentAt });
   position.revision = revision;
-  position.bookmark = revision;
+  position.isGiven = false;
   position.cluster = cluster;
   yield { type: "synced", revision };
 }
@@ -226,20 +235,19 @@ async function currentRevision(
   return page.revision;
 }
 
-function rangeOf({ key, prefix }: WatchOptions) {
+export function rangeOf({ key, prefix }: WatchOptions): RangeOptions {
   return key === undefined ? { prefix } : { start: key, end: `${key}\0` };
 }
 
-function requestOf(options: WatchOptions, { revision: since, bookmark }: Position): HttpRequest {
+function requestOf(options: WatchOptions, { revision: since, isGiven }: Position): HttpRequest {
   const { key, prefix, events, previous } = options;
   const query = buildQueryString({ key, prefix, since, events: events?.join(","), prev: previous });
   // A node waits if `since` is slightly in the future, but rejects a future Last-Event-ID.
-  const isGiven = since === options.since && bookmark < 0;
   const headers = isGiven ? {} : { "last-event-id": String(since) };
   return { method: "GET", path: `/v1/watch${query}`, headers };
 }
 
-function checkOptions({ key, prefix, since, initial, events }: WatchOptions): void {
+export function checkOptions({ key, prefix, since, initial, events }: WatchOptions): void {
   if ((key === undefined) === (prefix === undefined)) {
     throw new TypeError("specify either key or prefix; an empty prefix matches all keys");
   }

@@ -1,0 +1,257 @@
+/** Followed values against a scripted cluster, on a simulated clock. */
+import { syncBuiltinESMExports } from "node:module";
+import os from "node:os";
+import { addAbortSignal, PassThrough } from "node:stream";
+import timers from "node:timers/promises";
+import { afterAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { Election } from "../../src/client/election.ts";
+import { QuorateError } from "../../src/client/error.ts";
+import { followKey, followPrefix } from "../../src/client/follow.ts";
+
+let uptimeAheadMs = os.uptime() * 1_000;
+vi.useFakeTimers();
+vi.spyOn(os, "uptime").mockImplementation(() => (performance.now() + uptimeAheadMs) / 1_000);
+vi.spyOn(timers, "setTimeout").mockImplementation(async (ms, _value, { signal }) => {
+  await new Promise((resolve) => setTimeout(resolve, ms));
+  signal.throwIfAborted();
+});
+syncBuiltinESMExports();
+afterAll(() => void vi.useRealTimers());
+
+const pass = (ms: number) => vi.advanceTimersByTimeAsync(ms);
+const failure = (code, status, details?) =>
+  new QuorateError(code, { code, status, details, outcome: "not_applied", retryable: true });
+
+/** Stands in for a `Caller`. */
+class ScriptedCluster {
+  timeoutMs = 5_000;
+  /** The keys at each revision. */
+  states = [new Map(), new Map()];
+  compacted = 0;
+  /** The last revision of the node that gets new streams. */
+  stuckAt = Number.POSITIVE_INFINITY;
+  streams = [];
+  /** Runs before each read. */
+  onRead = vi.fn();
+
+  get revision() {
+    return this.states.length - 1;
+  }
+
+  /** A null value deletes its key. */
+  write(changes) {
+    const state = new Map(this.states.at(-1));
+    const mod_revision = this.states.push(state) - 1;
+    for (const [key, value] of Object.entries(changes)) {
+      const { create_revision = mod_revision } = state.get(key) ?? {};
+      if (value === null) state.delete(key);
+      else state.set(key, { key, value, create_revision, mod_revision });
+    }
+    for (const stream of this.streams) stream.flush();
+  }
+
+  /** The node stays reachable, but gets no changes and serves no reads. */
+  cutOff() {
+    for (const each of [this, ...this.streams]) each.stuckAt = this.revision;
+    this.onRead.mockRejectedValue(failure("NO_LEADER", 503));
+  }
+
+  async call({ path }) {
+    const query = new URLSearchParams(path.split("?")[1]);
+    await this.onRead(query);
+    const revision = Number(query.get("revision") ?? this.revision);
+    if (revision < this.compacted)
+      throw failure("REVISION_COMPACTED", 410, { oldest: this.compacted });
+    const items = [...this.states[revision].values()].filter(({ key }) => key !== "other");
+    items.sort((a, b) => a.key.localeCompare(b.key));
+    return { items, prefixes: [], cursor: null, revision };
+  }
+
+  async open({ headers }, { signal }) {
+    const chunks = addAbortSignal(signal, new PassThrough());
+    let sent = Number(headers["last-event-id"]);
+    const send = ([type, data], isLast) => {
+      const id = isLast ? `id: ${sent}\n` : "";
+      if (chunks.writable) chunks.write(`${id}event: ${type}\ndata: ${JSON.stringify(data)}\n\n`);
+    };
+    const flush = () => {
+      while (sent < Math.min(this.revision, stream.stuckAt)) {
+        const events = this.#eventsAt(++sent);
+        for (const event of events) send(event, event === events.at(-1));
+      }
+    };
+    const progress = () => send(["progress", { revision: sent }], true);
+    const stream = { chunks, flush, stuckAt: this.stuckAt, timer: setInterval(progress, 10_250) };
+    this.streams.push(stream);
+    flush();
+    progress();
+    return { headers: {}, chunks };
+  }
+
+  #eventsAt(revision) {
+    const [before, now] = this.states.slice(revision - 1);
+    const keys = [...new Set([...before.keys(), ...now.keys()])];
+    return keys
+      .filter((key) => key !== "other" && before.get(key) !== now.get(key))
+      .map((key) =>
+        now.has(key) ? ["put", now.get(key)] : ["delete", { key, mod_revision: revision }],
+      );
+  }
+}
+
+/** Returns the followed value, and what `show` makes of each value of its iterator. */
+async function track(opening, show = (value) => value) {
+  const followed = await opening;
+  onTestFinished(() => followed.close());
+  const seen = [];
+  void (async () => {
+    for await (const value of followed) seen.push(show(value));
+  })();
+  await pass(1);
+  return { followed, seen };
+}
+
+test("followPrefix applies a revision as a whole, also if its stream breaks within it", async () => {
+  const cluster = new ScriptedCluster();
+  const valuesOf = (map) => Array.from(map.values(), ({ value }) => value).join();
+  const { followed, seen } = await track(followPrefix(cluster, ""), valuesOf);
+  const map = followed.value;
+  cluster.write({ a: "1", b: "1", c: "1" });
+  cluster.streams[0].chunks.end('event: put\ndata: {"key":"a","value":"2"}\n\n');
+  cluster.write({ a: "2", b: null, c: "2" });
+  await pass(1_000);
+  expect(seen).toEqual(["", "1,1,1", "2,2"]);
+  expect(followed.value).toBe(map);
+});
+
+describe("isStale", () => {
+  async function start() {
+    const cluster = new ScriptedCluster();
+    cluster.write({ k: "old" });
+    return { cluster, ...(await track(followKey(cluster, "k"))) };
+  }
+
+  test("stays true after a reconnection to a node that is cut off", async () => {
+    const { cluster, followed } = await start();
+    cluster.cutOff();
+    cluster.streams[0].chunks.end();
+    await pass(1_000);
+    expect([cluster.streams.length, followed.isStale]).toEqual([2, true]);
+  });
+
+  test("becomes true within 30 s if the node keeps its stream open, and then recovers", async () => {
+    const { cluster, followed } = await start();
+    cluster.cutOff();
+    cluster.write({ k: "new" });
+    await pass(30_000);
+    expect([followed.value, followed.isStale]).toEqual(["old", true]);
+    cluster.stuckAt = Number.POSITIVE_INFINITY;
+    cluster.onRead.mockReset();
+    await pass(3_000);
+    expect([followed.value, followed.isStale]).toEqual(["new", false]);
+  });
+
+  test("is true if reads and streams reach different nodes, as behind a load balancer", async () => {
+    const { cluster, followed } = await start();
+    cluster.cutOff();
+    cluster.onRead.mockReset();
+    cluster.write({ k: "new" });
+    await pass(30_000);
+    expect([followed.value, followed.isStale]).toEqual(["old", true]);
+  });
+
+  test("is true without a quorum, but the node's changes still arrive", async () => {
+    const { cluster, followed } = await start();
+    cluster.streams[0].chunks.end();
+    cluster.write({ k: "new" });
+    cluster.cutOff();
+    await pass(1_000);
+    expect([followed.value, followed.isStale]).toEqual(["new", true]);
+  });
+
+  test("is true after a suspend, before any timer runs", async () => {
+    const { followed } = await start();
+    uptimeAheadMs += 3_600_000;
+    expect(followed.isStale).toBe(true);
+    await pass(11_000);
+    expect(followed.isStale).toBe(false);
+  });
+
+  test("is true as soon as the value is closed, and no reads follow", async () => {
+    const { cluster, followed } = await start();
+    followed.close();
+    expect(followed.isStale).toBe(true);
+    cluster.onRead.mockClear();
+    await pass(60_000);
+    expect(cluster.onRead).not.toHaveBeenCalled();
+  });
+
+  test("is false after a failover without waiting for the next bookmark", async () => {
+    const { cluster, followed } = await start();
+    cluster.onRead.mockImplementation(() => new Promise((resolve) => setTimeout(resolve, 500)));
+    cluster.streams[0].chunks.end();
+    await pass(300);
+    cluster.write({ other: "1" });
+    await pass(700);
+    expect(followed.isStale).toBe(false);
+  });
+
+  test("stays false on a busy cluster, where many values share their reads", async () => {
+    const cluster = new ScriptedCluster();
+    const all = [];
+    for (let count = 0; count < 50; count++) {
+      all.push((await track(followKey(cluster, "k"))).followed);
+      await pass(230);
+    }
+    cluster.onRead.mockClear();
+    for (let second = 0; second < 200; second++) {
+      cluster.write({ other: "1" });
+      await pass(1_000);
+      expect(all.filter(({ isStale }) => isStale)).toHaveLength(0);
+    }
+    expect(cluster.streams).toHaveLength(50);
+    expect(cluster.onRead.mock.calls.length).toBeLessThanOrEqual(100);
+  });
+});
+
+describe("observe", () => {
+  const observe = (cluster) =>
+    track(new Election(cluster, "e").observe(), (leader) => leader?.candidate ?? null);
+
+  /** The key of the leader sorts last. */
+  function withTwoCandidates() {
+    const cluster = new ScriptedCluster();
+    cluster.write({ z: "first" });
+    cluster.write({ a: "second" });
+    return cluster;
+  }
+
+  test("starts with the leader of its list, although another has taken over since", async () => {
+    const cluster = withTwoCandidates();
+    cluster.onRead.mockImplementation((query) => {
+      if (query.get("revision") === "3") cluster.write({ z: null, a: "second" });
+    });
+    const followed = await new Election(cluster, "e").observe();
+    expect(followed.value?.candidate).toBe("first");
+    expect((await track(followed)).followed.value.candidate).toBe("second");
+  });
+
+  test("rejects if it cannot find out who leads", async () => {
+    const cluster = withTwoCandidates();
+    cluster.onRead.mockImplementation((query) => {
+      if (query.get("revision") === "3") cluster.cutOff();
+    });
+    await expect(observe(cluster)).rejects.toMatchObject({ code: "NO_LEADER" });
+  });
+
+  test.each([
+    [0, null],
+    [4, null],
+    [5, "second"],
+  ])("after a compaction to %i, an unclaimed key gives %s", async (compacted, leader) => {
+    const cluster = withTwoCandidates();
+    for (const changes of [{ other: "1" }, { z: null }, { other: "2" }]) cluster.write(changes);
+    cluster.compacted = compacted;
+    expect((await observe(cluster)).seen).toEqual([leader]);
+  });
+});
