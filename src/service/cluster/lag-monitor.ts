@@ -1,24 +1,15 @@
 /**
- * Measures this node's lag, and decides when its clients must move to another node
+ * Decides when this node's lag is so long that its clients must move to another node
  * (docs/DESIGN-NOTES.md#lag). Readiness, watches, waiters and `max_stale` all ask here.
  */
-import type { RaftNode } from "../../core/driver/node.ts";
-import { Lag } from "../../core/raft/lag.ts";
-import type { RaftStatus } from "../../core/raft/status.ts";
-import type { Index, NodeId } from "../../core/raft/types.ts";
 import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import type { Scheduler } from "../../lib/scheduler.ts";
-import type { Timeouts } from "../../lib/timeouts.ts";
-import type { PeerCalls } from "../../net/peer/peer-calls.ts";
-import { asCallError } from "./leader-calls.ts";
+import { LagMeasures, type LagMeasuresDeps } from "./lag-measures.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 
-export interface LagMonitorDeps {
-  readonly node: Pick<RaftNode<unknown>, "status" | "readIndex">;
+export interface LagMonitorDeps extends LagMeasuresDeps {
   readonly leaders: Pick<LeaderWatch, "listen" | "self">;
-  readonly calls: Pick<PeerCalls, "commitIndex">;
   readonly scheduler: Pick<Scheduler, "clock" | "defer" | "guard">;
-  readonly timeouts: Timeouts;
   readonly limits: { readonly electionMs: number };
   readonly warn?: (line: string) => void;
 }
@@ -26,30 +17,41 @@ export interface LagMonitorDeps {
 const JOB = "the lag check";
 const INTERVAL_MS = 500;
 
+/** Counts a part of the lag toward the limit. */
+class LagTimer {
+  readonly callbacks = new Set<() => void>();
+  #countedMs = 0;
+  isExpired = false;
+
+  advance(elapsedMs: number, lagMs: number, limitMs: number): void {
+    this.#countedMs = Math.min(this.#countedMs + elapsedMs, lagMs);
+    this.isExpired = this.#countedMs >= limitMs;
+  }
+
+  listen(run: () => void): () => void {
+    this.callbacks.add(run);
+    return () => void this.callbacks.delete(run);
+  }
+}
+
 export class LagMonitor {
+  readonly measures: LagMeasures;
   readonly #deps: LagMonitorDeps;
-  readonly #callbacks = new Set<() => void>();
-  /** The lag behind the commit indexes that this node has requested from the leader. */
-  readonly #requested = new Lag();
-  /** Since when entries may have been committed unnoticed. Null while read probes succeed. */
-  #unconfirmedSince: number | null = Number.NEGATIVE_INFINITY;
-  /** The leader that has a pending request. */
-  #asked: NodeId | null = null;
-  /** The part of the lag during which this process ran. A pause may have hit all members. */
-  #observedMs = 0;
-  #checkedAt: number;
-  #wasBehind = false;
+  /** The lag during which this process ran. A pause may have hit all members. */
+  readonly #running = new LagTimer();
+  /** The lag during which it also knew a leader. An outage may have hit all members too. */
+  readonly #withLeader = new LagTimer();
 
   constructor(deps: LagMonitorDeps) {
     this.#deps = deps;
-    this.#checkedAt = deps.scheduler.clock.now();
+    this.measures = new LagMeasures(deps);
   }
 
   start(jobs: Jobs): void {
     const { scheduler, leaders } = this.#deps;
     jobs.every(JOB, INTERVAL_MS, () => scheduler.guard.contained(JOB, () => this.#check()));
     const onChange = (): void => {
-      this.#asked = null;
+      this.measures.onLeaderChange();
       this.#check();
     };
     jobs.onStop(leaders.listen(onChange));
@@ -57,94 +59,56 @@ export class LagMonitor {
 
   /** For how long this node may have missed committed entries. Infinite until it has caught up. */
   get ms(): number {
-    return this.#lagOf(this.#deps.node.status());
+    return this.measures.lagMs(this.#deps.node.status());
   }
 
   /** Whether the lag is so long that watches and waiters must end. */
   get isBehind(): boolean {
-    return this.#wasBehind && this.ms >= this.#deps.timeouts.silenceMs;
+    return this.#running.isExpired && !this.#hasRecovered;
+  }
+
+  /** Like `isBehind`, for calls that outlast an outage: time without a leader does not count. */
+  get isBehindLeader(): boolean {
+    return this.#withLeader.isExpired && !this.#hasRecovered;
+  }
+
+  /** A node that has caught up serves its clients at once, without waiting for the next check. */
+  get #hasRecovered(): boolean {
+    return this.ms < this.#deps.timeouts.silenceMs;
   }
 
   /** Calls `run` once, at the next check that finds this node behind. Returns a cancel function. */
   whenBehind(run: () => void): () => void {
-    this.#callbacks.add(run);
-    return () => void this.#callbacks.delete(run);
+    return this.#running.listen(run);
   }
 
-  /** Must get each read probe, which resolves to whether this node has caught up. */
-  async track(probe: Promise<boolean>): Promise<boolean> {
-    this.#unconfirmedSince ??= this.#deps.scheduler.clock.now();
-    const isCaughtUp = await probe;
-    if (isCaughtUp) this.#unconfirmedSince = null;
-    return isCaughtUp;
-  }
-
-  /** Records that this node has applied all that was committed before `time`. */
-  confirm(time: number): void {
-    if (this.#unconfirmedSince !== null && this.#unconfirmedSince < time)
-      this.#unconfirmedSince = time;
-  }
-
-  #lagOf({ role, configuration, applied, lagMs, lastContactMs }: RaftStatus): number {
-    if (role === "leader" && configuration.voters.length === 1) return lagMs;
-    const { scheduler, timeouts } = this.#deps;
-    const now = scheduler.clock.now();
-    const unconfirmedMs = now - (this.#unconfirmedSince ?? this.#checkedAt);
-    return Math.max(
-      lastContactMs ?? Number.POSITIVE_INFINITY,
-      lagMs,
-      this.#requested.ms(now, applied),
-      // A confirmation takes some time on a healthy node too.
-      unconfirmedMs > timeouts.peerMs ? unconfirmedMs : 0,
-    );
+  /** Like `whenBehind`, for `isBehindLeader`. */
+  whenBehindLeader(run: () => void): () => void {
+    return this.#withLeader.listen(run);
   }
 
   #check(): void {
     const { node, scheduler, timeouts, limits, warn } = this.#deps;
     const status = node.status();
-    const now = scheduler.clock.now();
-    const elapsedMs = now - this.#checkedAt;
-    // After a pause, the heartbeats that have queued up prove nothing.
-    if (elapsedMs > timeouts.peerMs) this.#unconfirmedSince ??= this.#checkedAt;
-    this.#checkedAt = now;
-    this.#askLeader(status).catch(scheduler.guard.reporter(JOB));
+    const ranMs = this.measures.tick();
+    this.measures.askLeader(status).catch(scheduler.guard.reporter(JOB));
     // No member is ahead of the leader, and a replaced leader soon steps down.
-    const lagMs = status.role === "leader" ? 0 : this.#lagOf(status);
-    this.#observedMs = Math.min(this.#observedMs + Math.min(elapsedMs, timeouts.peerMs), lagMs);
+    const lagMs = status.role === "leader" ? 0 : this.measures.lagMs(status);
     // A node notices a failed leader after up to two election timeouts.
     const limitMs = timeouts.silenceMs + 2 * limits.electionMs + status.lagAllowanceMs;
-    const isBehind = this.#observedMs >= limitMs;
-    if (isBehind && !this.#wasBehind && Number.isFinite(lagMs))
+    const wasBehind = this.#running.isExpired;
+    this.#running.advance(ranMs, lagMs, limitMs);
+    this.#withLeader.advance(status.leader === null ? 0 : ranMs, lagMs, limitMs);
+    if (this.#running.isExpired && !wasBehind && Number.isFinite(lagMs))
       warn?.("this node has no leader, or is far behind it: it ends its watches and waiters");
-    this.#wasBehind = isBehind;
-    // There may be thousands of callbacks, so they run through the scheduler.
-    for (const run of isBehind ? this.#callbacks : [])
-      scheduler.defer("calls on a lagging node", () => this.#callbacks.delete(run) && run());
+    this.#notify(this.#running);
+    this.#notify(this.#withLeader);
   }
 
-  /**
-   * A read also waits if all members are slow. The leader's commit index needs no quorum, so it
-   * shows whether this node is the cause.
-   */
-  async #askLeader({ leader, applied }: RaftStatus): Promise<void> {
-    const { leaders, scheduler } = this.#deps;
-    const since = this.#unconfirmedSince;
-    const askedAt = scheduler.clock.now();
-    if (since === null || askedAt - since < INTERVAL_MS / 2) return;
-    if (leader === null || leader === this.#asked) return;
-    this.#asked = leader;
-    const index = await this.#commitIndexOf(leader);
-    if (this.#asked === leader) this.#asked = null;
-    if (index === null || this.#unconfirmedSince !== since) return;
-    this.#requested.note(index, since, applied);
-    // The leader runs no read probes.
-    this.#unconfirmedSince = leader === leaders.self ? null : askedAt;
-  }
-
-  async #commitIndexOf(leader: NodeId): Promise<Index | null> {
-    const { node, leaders, calls, timeouts } = this.#deps;
-    if (leader === leaders.self) return new Promise((resolve) => node.readIndex(resolve));
-    const reply = await calls.commitIndex(leader, null, timeouts.requestMs).catch(asCallError);
-    return typeof reply === "number" ? reply : null;
+  /** There may be thousands of callbacks, so they run through the scheduler. */
+  #notify({ isExpired, callbacks }: LagTimer): void {
+    if (!isExpired) return;
+    for (const run of callbacks)
+      this.#deps.scheduler.defer("calls on a lagging node", () => callbacks.delete(run) && run());
   }
 }

@@ -19,7 +19,7 @@ export interface ReadBarrierDeps {
   readonly store: KvStore;
   readonly leaders: LeaderWatch;
   readonly readIndexes: Pick<LeaderCalls<ReadProof, ReadIndex>, "submit">;
-  readonly lag: Pick<LagMonitor, "ms" | "track" | "confirm">;
+  readonly lag: Pick<LagMonitor, "ms" | "measures">;
   readonly clock: Clock;
   readonly clientUrlOf: (id: NodeId) => string | null;
   readonly load: ClientRequestStats;
@@ -104,7 +104,7 @@ export class ReadBarrier {
         if (index === null) return request.retry();
         cancel = node.whenReached(index, () => {
           request.end();
-          lag.confirm(sentAt);
+          lag.measures.confirm(sentAt);
           resolve(proof);
         });
       };
@@ -142,7 +142,7 @@ export class ReadBarrier {
   tryWaitForReadIndex(timeoutMs: number): Promise<boolean> {
     const deadline = (this.#deps.clock.now() + timeoutMs) as Millis;
     const result = this.waitForReadIndex(deadline).catch(asServiceError);
-    return this.#deps.lag.track(result.then((proof) => !(proof instanceof ServiceError)));
+    return this.#deps.lag.measures.track(result.then((proof) => !(proof instanceof ServiceError)));
   }
 
   /**

@@ -155,6 +155,40 @@ test("requests that have waited for the end of an outage are served", async () =
   expect(await cluster.settle(results)).toEqual(expected);
 });
 
+test.each([
+  ["a hung disk", ({ follower }) => (follower.diskFaults.hangs = true)],
+  ["a link that only receives", cutFrom],
+])("a follower with %s is behind its leader within 15 s", async (_, inject) => {
+  const run = await start();
+  const { lag } = run.serviceOf(run.follower);
+  let calls = 0;
+  lag.whenBehindLeader(() => calls++);
+  inject(run);
+  await run.fillWindow();
+  await run.cluster.runFor(10_000);
+  expect([calls, lag.isBehindLeader]).toEqual([0, false]);
+  await run.cluster.runFor(5_000);
+  expect([calls, lag.isBehindLeader]).toEqual([1, true]);
+});
+
+test.each([
+  ["an outage", cutAll],
+  ["a partition", cutTo],
+])("no member is behind a leader during or after %s", async (_, inject) => {
+  const run = await start();
+  const behind = [];
+  for (const node of run.nodes)
+    run.serviceOf(node).lag.whenBehindLeader(() => behind.push(node.id));
+  for (let round = 0; round < 3; round++) {
+    inject(run);
+    await run.writeFor(30_000);
+    expect(run.serviceOf(run.follower).lag.isBehind).toBe(true);
+    run.network.heal();
+    await run.cluster.runFor(5_000);
+  }
+  expect(behind).toEqual([]);
+});
+
 test("a healthy follower always serves a max_stale of two heartbeats", async () => {
   const run = await start();
   for (let reads = 0; reads < 100; reads++) {

@@ -2,7 +2,7 @@
 import type { Mutation } from "../mutation.ts";
 
 const live = "src/core/watch/live.ts";
-const monitor = "src/service/cluster/lag-monitor.ts";
+const measures = "src/service/cluster/lag-measures.ts";
 
 const lagTests = ["test/service/cluster/lag-monitor.test.ts"];
 const tests = ["test/core/watch"];
@@ -107,19 +107,19 @@ export const watch: readonly Mutation[] = [
   {
     id: "K9-late-heartbeats-count",
     breaks: "A node on a slow link takes old heartbeats for recent ones.",
-    edits: [{ file: monitor, from: "unconfirmedMs > timeouts.peerMs", to: "unconfirmedMs < 0" }],
+    edits: [{ file: measures, from: "waitedMs > timeouts.peerMs", to: "waitedMs < 0" }],
     tests: lagTests,
   },
   {
     id: "K9-slow-reads-end-watches",
     breaks: "Watches end when reads time out on all members.",
-    edits: [{ file: monitor, from: "null : askedAt", to: "null : since" }],
+    edits: [{ file: measures, from: "confirm(askedAt)", to: "confirm(since)" }],
     tests: lagTests,
   },
   {
     id: "K9-pause-ends-watches",
     breaks: "Watches end after a pause of all members.",
-    edits: [{ file: monitor, from: "Math.min(elapsedMs, timeouts.peerMs)", to: "elapsedMs" }],
+    edits: [{ file: measures, from: "Math.min(elapsedMs, timeouts.peerMs)", to: "elapsedMs" }],
     tests: lagTests,
   },
   {
