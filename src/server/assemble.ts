@@ -211,7 +211,14 @@ function serviceOptions(
   { log, jobs }: Context,
 ): Pick<
   KvServiceDeps,
-  "limits" | "clientUrlOf" | "peerUrlOf" | "formatOf" | "readsTimes" | "capacity" | "audit"
+  | "limits"
+  | "clientUrlOf"
+  | "peerUrlOf"
+  | "formatOf"
+  | "readsTimes"
+  | "fencesLocks"
+  | "capacity"
+  | "audit"
 > {
   const { self, peers, transport } = parts;
   const { node, headroom } = parts.opened;
@@ -231,6 +238,7 @@ function serviceOptions(
     peerUrlOf: (id) => (id === name ? self.peerUrl : (peers.get(id)?.url ?? null)),
     formatOf: (id) => (id === name ? FORMAT : transport.formatOf(id)),
     readsTimes: (id) => id === name || transport.readsTimes(id),
+    fencesLocks: (id) => id === name || transport.fencesLocks(id),
     capacity: capacityOf(config, headroom),
     audit: path === null ? null : openAuditLog({ node: name, path, isStrict, log }, jobs),
   };

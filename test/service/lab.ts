@@ -229,6 +229,7 @@ export class Lab {
     const service = new KvService({
       capacity: () => this.#options.capacityOf?.(id) ?? NO_QUOTA,
       readsTimes: () => true,
+      fencesLocks: () => true,
       formatOf: () => this.#format,
       node,
       store,

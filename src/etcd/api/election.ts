@@ -11,12 +11,12 @@ import type { Exchange, Handlers } from "./exchange.ts";
 import { bytesOfKey, clampToSafeInteger, toEtcdLeaseId } from "./messages.ts";
 import { type Election, type LeaderKey, type LeaderRequestSchema } from "../proto/election_pb.ts";
 import {
-  joinQueue,
+  firstKeyAfterOutage,
   firstKeyInQueue,
-  queuePrefix,
   waitUntilFirstInQueue,
   watchChanges,
 } from "./lock-queue.ts";
+import { joinQueue, putAgain, queuePrefix } from "./queue-entry.ts";
 import { Code, RpcError } from "../../net/grpc/status.ts";
 import { entryElement, listResponse } from "./encoding.ts";
 
@@ -42,17 +42,14 @@ export function electionHandlers(backend: Backend): Handlers<typeof Election> {
       const place = await joinQueue(backend, { name, lease, value }, context.call);
       const rev = BigInt(place.createRevision);
       const leader = { name, key: bytesOfKey(place.key), rev, lease: toEtcdLeaseId(place.lease) };
-      if (Buffer.compare(place.value, value) !== 0) {
-        const hasChanged = await runIfLeader(leader, putOf(leader, value), context.call);
-        if (!hasChanged) throw notLeader();
-      }
       await waitUntilFirstInQueue(backend, place, context);
       return { header: backend.header(), leader };
     },
 
     async proclaim({ leader, value }, { call }) {
       if (leader === undefined) throw noLeaderKey();
-      if (!(await runIfLeader(leader, putOf(leader, value), call))) throw notLeader();
+      const put = putAgain(keyFromBytes(leader.key), value);
+      if (!(await runIfLeader(leader, put, call))) throw notLeader();
       return { header: backend.header() };
     },
 
@@ -77,11 +74,6 @@ export function electionHandlers(backend: Backend): Handlers<typeof Election> {
 
 type Leader = Pick<LeaderKey, "key" | "rev">;
 
-function putOf({ key }: Leader, value: Uint8Array): Operation {
-  const lease = { kind: "keep" } as const;
-  return { type: "put", key: keyFromBytes(key), value, lease, returnPrevious: false };
-}
-
 /** Sends the current leader, and then each change of the leader or its value. */
 async function observe(
   backend: Backend,
@@ -99,8 +91,9 @@ async function observe(
     onEnd: (error) => exchange.end(error),
   });
   exchange.onClose(() => changed.resolve());
-  for (let sentRevision = 0; !exchange.isOver; changed = Promise.withResolvers()) {
-    const leader = await firstKeyInQueue(backend, name, exchange.call);
+  // As in etcd, only the start needs a quorum.
+  let leader = await firstKeyInQueue(backend, name, exchange.call);
+  for (let sentRevision = 0; ; ) {
     if (leader !== null && leader.modRevision !== sentRevision) {
       sentRevision = leader.modRevision;
       // A slow client skips to the latest value, because queuing every value could exhaust memory.
@@ -108,5 +101,8 @@ async function observe(
       exchange.scope.release();
     }
     await changed.promise;
+    if (exchange.isOver) return;
+    changed = Promise.withResolvers();
+    leader = await firstKeyAfterOutage(backend, name, exchange);
   }
 }

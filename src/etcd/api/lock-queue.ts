@@ -2,81 +2,25 @@
  * The queue of keys behind etcd's locks and elections. Each key contains a lease id, and the oldest
  * key holds the lock. Keys that etcd clients create directly join the same queue.
  */
-import type { Key } from "../../core/kv/mvcc/key.ts";
-import { keyFromBytes } from "../../core/kv/mvcc/key.ts";
 import { prefixRange } from "../../core/kv/mvcc/query.ts";
 import { oldestKeyQuery } from "../../service/locks/queues.ts";
 import type { Entry } from "../files/protobuf.ts";
-import type { LeaseId } from "../../core/kv/mvcc/version.ts";
 import type { Watch } from "../../core/watch/hub.ts";
 import type { Selection } from "../../core/watch/selection.ts";
 import { notifyingSink } from "../../core/watch/notifying-sink.ts";
-import { must } from "../../lib/assert.ts";
-import { type Call, callWithTimeout } from "../../net/request/call.ts";
-import { deleteLockKey } from "../../service/locks/layout.ts";
+import type { Call } from "../../net/request/call.ts";
+import { asServiceError } from "../../net/request/errors.ts";
 import type { Backend } from "./backend.ts";
 import type { CallContext } from "./exchange.ts";
 import { readCallOf } from "./kv.ts";
-import { randomLeaseId } from "./lease.ts";
-import { toStoreLeaseId } from "./messages.ts";
+import { leaveQueue, type QueueEntry, queuePrefix, reclaim } from "./queue-entry.ts";
 import { Code, RpcError } from "../../net/grpc/status.ts";
 import { etcdError } from "./errors.ts";
 import { waitForFirstSlice } from "../../net/request/slices.ts";
 
-/** As in etcd, the TTL of the lease that the server grants if the client supplies none. */
-const TTL_MS = 60_000;
 const REMOVAL_EVENTS = new Set(["delete", "expire"] as const);
-
-export interface QueueEntry {
-  /** The name of the lock or election. */
-  readonly name: Uint8Array;
-  readonly key: Key;
-  readonly createRevision: number;
-  readonly lease: LeaseId;
-  /** The key's value, which may come from an earlier call. */
-  readonly value: Uint8Array;
-  /** Deletes the key if this call created it. */
-  leave(): Promise<unknown>;
-}
-
-/** Adds a key to the queue, or finds the lease's existing key. */
-export async function joinQueue(
-  backend: Backend,
-  { name, lease, value }: { name: Uint8Array; lease: bigint; value: Uint8Array },
-  call: Call,
-): Promise<QueueEntry> {
-  const { service } = backend;
-  const id = lease === 0n ? await grant(backend, call) : toStoreLeaseId(lease);
-  const prefix = queuePrefix(name);
-  const key = `${prefix}${id.toString(16)}` as Key;
-  const isNew = { key, target: "createRevision", relation: "=", number: 0 } as const;
-  const put = { key, value, lease: { kind: "lease", id }, returnPrevious: false } as const;
-  const get = { key, limit: 1, keysOnly: false, countOnly: false } as const;
-  const done = await service.write(
-    {
-      type: "txn",
-      compares: [isNew],
-      success: [{ type: "put", ...put }],
-      failure: [{ type: "get", ...get }],
-    },
-    call,
-  );
-  const [result] = must(done.txn, "the transaction has no result").results;
-  const place = { name, key, lease: id };
-  if (result?.type === "put") {
-    const { author, client } = call;
-    // By then the node may be stopping, or the client's token may have expired.
-    const leave = () =>
-      service.write(
-        { ...deleteLockKey(key), conditions: [] },
-        { ...callWithTimeout(service.timeouts.requestMs), author, client },
-      );
-    return { ...place, createRevision: done.revision, value, leave };
-  }
-  const found = must(result?.type === "get" ? result.items[0] : undefined, "the key is missing");
-  const { createRevision, value: earlier } = found;
-  return { ...place, createRevision, value: earlier, leave: async () => {} };
-}
+/** The errors of a read that has waited in vain for a quorum. */
+const OUTAGE_ERRORS: ReadonlySet<string> = new Set(["NO_LEADER", "READ_TIMEOUT"]);
 
 /** Resolves when the key is first in the queue. If the wait fails, the key is removed. */
 export async function waitUntilFirstInQueue(
@@ -87,10 +31,7 @@ export async function waitUntilFirstInQueue(
   try {
     await untilOldest(backend, place, context);
   } catch (error) {
-    // Do not delete the key: the client retries on another node, and a late delete would release
-    // its lock.
-    const { service } = backend.gate;
-    if (!service?.leaderLoss.isCutOff && !service?.lag.isBehind) await place.leave();
+    await leaveQueue(backend, place);
     throw error;
   }
 }
@@ -101,9 +42,10 @@ export async function waitUntilFirstInQueue(
  */
 async function untilOldest(
   backend: Backend,
-  { name, key, createRevision }: QueueEntry,
+  place: QueueEntry,
   context: CallContext,
 ): Promise<void> {
+  const { name, key, createRevision, modRevision } = place;
   const { service } = backend;
   let turn = Promise.withResolvers<void>();
   let problem: RpcError | null = null;
@@ -120,10 +62,14 @@ async function untilOldest(
   let watch: Watch | null = null;
   try {
     for (;;) {
-      const oldest = await firstKeyInQueue(backend, name, context.call);
+      const oldest = await firstKeyAfterOutage(backend, name, context);
       if (problem !== null) throw problem as RpcError;
       if (!service.locks.queues.has(key)) throw etcdError("leaseNotFound");
-      if (oldest === null || oldest.createRevision >= createRevision) return;
+      if (oldest === null || oldest.createRevision >= createRevision) {
+        // Another call with this lease has put the key, and may have failed since.
+        if (oldest?.modRevision !== modRevision) await reclaim(place, context.call);
+        return;
+      }
       // The watch ends the wait if the client loses permission or this node falls behind.
       const selection = { key, kinds: REMOVAL_EVENTS, withPrevious: false };
       watch ??= watchChanges(backend, context, {
@@ -160,16 +106,20 @@ export async function firstKeyInQueue(
   return found.versions[0] ?? null;
 }
 
-export function queuePrefix(name: Uint8Array): Key {
-  return `${keyFromBytes(name)}/` as Key;
-}
-
-async function grant(backend: Backend, call: Call): Promise<LeaseId> {
-  const done = await backend.service.write(
-    { type: "grant", id: randomLeaseId(), ttlMs: TTL_MS },
-    call,
-  );
-  return must(done.leases?.[0], "the grant returned no lease").id;
+/** Like `firstKeyInQueue`, but waits for the end of an outage. */
+export async function firstKeyAfterOutage(
+  backend: Backend,
+  name: Uint8Array,
+  context: CallContext,
+): Promise<Entry | null> {
+  for (;;) {
+    try {
+      return await firstKeyInQueue(backend, name, context.call);
+    } catch (error) {
+      if (!OUTAGE_ERRORS.has(asServiceError(error).code) || context.scope.isClosed) throw error;
+      if (backend.service.lag.isBehindLeader) throw etcdError("noLeader");
+    }
+  }
 }
 
 interface ChangeSubscription {
@@ -179,7 +129,10 @@ interface ChangeSubscription {
   readonly onEnd: (error: RpcError) => void;
 }
 
-/** Calls `onChange` for each change in the selection, until the call ends. */
+/**
+ * Calls `onChange` for each change in the selection, until the call ends. As in etcd, the lack of a
+ * leader does not end it. A call that requires a leader is ended by its own checks.
+ */
 export function watchChanges(
   backend: Backend,
   context: CallContext,
@@ -188,13 +141,13 @@ export function watchChanges(
   const sink = notifyingSink({
     onChange,
     onFailure: ({ code }) => {
-      if (code === "NO_LEADER") onEnd(etcdError("noLeader"));
-      else onEnd(etcdError(code === "PERMISSION_DENIED" ? "permissionDenied" : "stopped"));
+      onEnd(etcdError(code === "PERMISSION_DENIED" ? "permissionDenied" : "stopped"));
     },
     onAbort: () => onEnd(etcdError("stopped")),
   });
   const progressMs = Number.POSITIVE_INFINITY;
   const { service } = backend;
   const since = service.revision;
-  return service.watch({ selection, since, progressMs, sink }, context.call);
+  context.onClose(service.lag.whenBehindLeader(() => onEnd(etcdError("noLeader"))));
+  return service.watch({ selection, since, progressMs, sink, needsLeader: false }, context.call);
 }

@@ -5,14 +5,13 @@ import type { Backend } from "./backend.ts";
 import type { Handlers } from "./exchange.ts";
 import { bytesOfKey } from "./messages.ts";
 import type { Lock } from "../proto/lock_pb.ts";
-import { joinQueue, waitUntilFirstInQueue } from "./lock-queue.ts";
-
-const NO_VALUE = new Uint8Array(0);
+import { waitUntilFirstInQueue } from "./lock-queue.ts";
+import { joinQueue } from "./queue-entry.ts";
 
 export function lockHandlers(backend: Backend): Handlers<typeof Lock> {
   return {
     async lock({ name, lease }, context) {
-      const place = await joinQueue(backend, { name, lease, value: NO_VALUE }, context.call);
+      const place = await joinQueue(backend, { name, lease }, context.call);
       await waitUntilFirstInQueue(backend, place, context);
       return { header: backend.header(), key: bytesOfKey(place.key) };
     },

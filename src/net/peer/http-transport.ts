@@ -166,6 +166,10 @@ export class HttpTransport {
     return this.#peers.get(peer)?.link.format ?? null;
   }
 
+  fencesLocks(peer: NodeId): boolean | null {
+    return this.#peers.get(peer)?.link.fencesLocks ?? null;
+  }
+
   readsTimes(peer: NodeId): boolean {
     return this.#peers.get(peer)?.link.readsTimes ?? false;
   }

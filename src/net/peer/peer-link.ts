@@ -25,6 +25,7 @@ import {
   STREAM_PROTOCOL,
   STREAMED_CALL_BYTES_MAX,
   TIMES_HEADER,
+  LOCK_FENCE_HEADER,
 } from "./protocol.ts";
 
 /** A request to a peer has failed. */
@@ -98,6 +99,8 @@ export class PeerLink {
   readonly roundTrips = new Histogram(ROUND_TRIP_FIRST_BUCKET_MS);
   /** Whether the peer sent TIMES_HEADER for the latest stream. */
   readsTimes = false;
+  /** Whether the peer sent LOCK_FENCE_HEADER with its last response; null before any. */
+  fencesLocks: boolean | null = null;
   readonly #options: PeerLinkOptions;
   readonly #connections = new Set<Dispatcher>();
   #stream: PeerStream | null = null;
@@ -242,6 +245,7 @@ export class PeerLink {
     const isOld = path === STREAM_PATH && reply.status === 404;
     if (reply.status < 300 || isOld) {
       this.#format = parseFormatHeader(reply.headers);
+      this.fencesLocks = LOCK_FENCE_HEADER in reply.headers;
       // A peer may accept hello calls while it still rejects all other requests.
       if (path !== PEER_CALLS.hello.path) this.#refusal = null;
       return reply;

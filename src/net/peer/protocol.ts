@@ -15,6 +15,11 @@ export const STREAM_PROTOCOL = "quorate-frames";
  * Unlike a new command format, that stores nothing, so a member can still be downgraded.
  */
 export const TIMES_HEADER = "quorate-times";
+/**
+ * A node sends this header with each response, if it puts the key again when etcd's `Lock` or
+ * `Campaign` is retried (src/etcd/api/queue-entry.ts). Releases before 0.9.0 do not.
+ */
+export const LOCK_FENCE_HEADER = "quorate-lock-fence";
 
 /** The frame kind for Raft messages. peer-calls.ts defines the kinds for calls. */
 export const MESSAGES_FRAME = 0;

@@ -11,6 +11,7 @@ import { type PeerRequestDeps, SERVED_CALLS, serveRequest } from "./peer-request
 import {
   HANDLED,
   FORMAT_HEADER,
+  LOCK_FENCE_HEADER,
   PING,
   REFUSED,
   STREAM_PATH,
@@ -82,6 +83,7 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     reply.raw.detachSocket(socket);
     socket.write(
       `HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\n${TIMES_HEADER}: 1\r\n` +
+        `${LOCK_FENCE_HEADER}: 1\r\n` +
         `upgrade: ${STREAM_PROTOCOL}\r\n${FORMAT_HEADER}: ${options.format}\r\n\r\n`,
     );
     const stream = new ServedStream(socket, sender, options);

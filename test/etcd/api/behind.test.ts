@@ -11,14 +11,14 @@ const NO_LEADER = { code: Code.unavailable, message: "etcdserver: no leader" };
 const REQUIRE_LEADER = { hasleader: "true" };
 
 async function start() {
-  const site = await startEtcdSite({ limits: { watches: { graceMs: 0 } } });
+  const site = await startEtcdSite();
   const client = new RpcClient(site.url);
   onTestFinished(() => site.close());
   onTestFinished(() => client.close());
   for (const ID of [1n, 2n]) await client.call(Lease.method.leaseGrant, { ID, TTL: 600n });
   const { lag, locks } = site.service;
   const fallBehind = () => vi.spyOn(lag, "isBehind", "get").mockReturnValue(true);
-  return { client, queues: locks.queues, fallBehind };
+  return { client, lag, queues: locks.queues, fallBehind };
 }
 
 test("a new watch is refused only if it requires a leader", async () => {
@@ -37,13 +37,23 @@ test("a keep-alive does not get the error that makes etcd's client drop leases",
   expect(await renewals.response(0)).toMatchObject({ TTL: 600n });
 });
 
-test("a lock waiter fails, and keeps its key for a retry on another node", async () => {
-  const { client, queues, fallBehind } = await start();
+test("a lock waiter fails, and its key is deleted", async () => {
+  const { client, lag, queues, fallBehind } = await start();
+  const whenBehindLeader = vi.spyOn(lag, "whenBehindLeader");
   const lock = (lease) => client.call(Lock.method.lock, { name: Buffer.from("job"), lease });
   await lock(1n);
   const waiting = lock(2n);
-  await until("the waiter is queued", () => queues.has("job/2"));
+  const [notify] = await until("the call waits", () => whenBehindLeader.mock.lastCall ?? null);
   fallBehind();
+  notify();
   expect(await waiting).toEqual(NO_LEADER);
-  expect(queues.has("job/2")).toBe(true);
+  await until("the key is deleted", () => !queues.has("job/2"));
+});
+
+test("a new lock request is refused before it adds a key", async () => {
+  const { client, lag, queues } = await start();
+  vi.spyOn(lag, "isBehindLeader", "get").mockReturnValue(true);
+  const request = { name: Buffer.from("job"), lease: 1n };
+  expect(await client.call(Lock.method.lock, request)).toEqual(NO_LEADER);
+  expect(queues.has("job/1")).toBe(false);
 });

@@ -1,5 +1,5 @@
 /** A partitioned node fails etcd calls, so that clients move to another node. */
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { CallAccess } from "../../../src/etcd/api/access.ts";
 import { Election } from "../../../src/etcd/proto/election_pb.ts";
 import { KV, Lease, Maintenance, Watch } from "../../../src/etcd/proto/etcd_pb.ts";
@@ -66,7 +66,6 @@ test("a partition fails pending keep-alives and require-leader calls, but no oth
   await Promise.all([observe, watch, leaderOptional, idle, busy].map((call) => call.response(0)));
   // The second lock request is waiting once its watch exists.
   await eventually(() => expect(site.service.watches.count).toBe(5));
-  const write = vi.spyOn(site.service, "write");
 
   site.lab.cut(site.node.id);
   busy.send({ ID: 1n });
@@ -76,8 +75,6 @@ test("a partition fails pending keep-alives and require-leader calls, but no oth
   expect(JSON.parse(lines.at(-1) ?? "")).toEqual({ error: NO_LEADER });
   await eventually(() => expect(site.service.watches.count).toBe(1));
   expect(leaderOptional.status).toBeNull();
-  // A pending delete here could remove the key after its client got the lock on another node.
-  expect(write).not.toHaveBeenCalled();
 });
 
 test("every method rejects a require-leader call before its first request", async () => {

@@ -16,6 +16,7 @@ import { until } from "../../support/until.ts";
 export const CHANGE = "the change";
 export const RETRYABLE = "a retryable error";
 const VALUES = ["before", "between", "after"];
+const REQUIRE_LEADER = { hasleader: "true" };
 const HOUR_MS = 3_600_000;
 
 /** Creates a key. Its `change` writes it twice, so that a client can miss an event. */
@@ -88,8 +89,35 @@ async function heldLock({ healthy }, name) {
   return { prefix: key.slice(0, key.lastIndexOf("/") + 1), change: () => lock.release() };
 }
 
+async function etcdWaiter(cluster, name, { method, headers }) {
+  const held = await cluster.v3("lock/lock", { name: btoa(name), lease: await lease(cluster) });
+  const request = { name: Buffer.from(name), lease: BigInt(await lease(cluster)) };
+  const { outcome } = pendingRpc(cluster, method, { request, headers, changeAt: 0 });
+  await untilQueued(cluster, `${name}/`);
+  return { change: () => cluster.v3("lock/unlock", { key: held.key }), outcome };
+}
+
+async function etcdObserver(cluster, name, headers) {
+  const campaign = { name: btoa(name), lease: await lease(cluster) };
+  const { leader } = await cluster.v3("election/campaign", campaign);
+  const options = { request: { name: Buffer.from(name) }, headers, changeAt: 1 };
+  const { rpc, outcome } = pendingRpc(cluster, Election.method.observe, options);
+  await rpc.response(0);
+  return { change: () => cluster.v3("election/proclaim", { leader, value: "eA==" }), outcome };
+}
+
+/** As in etcd, these keep waiting while their member knows no leader. */
+export const PATIENT_CLIENTS = {
+  "etcd's lock waiter": (cluster) => etcdWaiter(cluster, "job", { method: Lock.method.lock }),
+  "etcd's candidate": (cluster) =>
+    etcdWaiter(cluster, "post", { method: Election.method.campaign }),
+  "etcd's election observer": (cluster) => etcdObserver(cluster, "vote"),
+};
+
 /** These clients know only the victim. */
 export const CLIENTS_OF_ONE = {
+  ...PATIENT_CLIENTS,
+
   async "an event stream"(cluster) {
     const { change } = await keyToChange(cluster, "sse");
     const { body } = await fetch(`${cluster.victim.url}/v1/watch?key=sse`);
@@ -107,7 +135,7 @@ export const CLIENTS_OF_ONE = {
 
   "a long poll of a prefix": (cluster) => longPoll(cluster, "list/a", "/v1/kv?prefix=list/&"),
 
-  "etcd's watch": (cluster) => etcdWatch(cluster, "grpc", { hasleader: "true" }),
+  "etcd's watch": (cluster) => etcdWatch(cluster, "grpc", REQUIRE_LEADER),
 
   async "a lock waiter"(cluster) {
     const { prefix, change } = await heldLock(cluster, "http");
@@ -117,22 +145,11 @@ export const CLIENTS_OF_ONE = {
     return { change, outcome };
   },
 
-  async "etcd's lock waiter"(cluster) {
-    const held = await cluster.v3("lock/lock", { name: btoa("job"), lease: await lease(cluster) });
-    const request = { name: Buffer.from("job"), lease: BigInt(await lease(cluster)) };
-    const { outcome } = pendingRpc(cluster, Lock.method.lock, { request, changeAt: 0 });
-    await untilQueued(cluster, "job/");
-    return { change: () => cluster.v3("lock/unlock", { key: held.key }), outcome };
-  },
+  "etcd's lock waiter that requires a leader": (cluster) =>
+    etcdWaiter(cluster, "led-job", { method: Lock.method.lock, headers: REQUIRE_LEADER }),
 
-  async "etcd's election observer"(cluster) {
-    const campaign = { name: btoa("vote"), lease: await lease(cluster) };
-    const { leader } = await cluster.v3("election/campaign", campaign);
-    const request = { name: Buffer.from("vote") };
-    const { rpc, outcome } = pendingRpc(cluster, Election.method.observe, { request, changeAt: 1 });
-    await rpc.response(0);
-    return { change: () => cluster.v3("election/proclaim", { leader, value: "eA==" }), outcome };
-  },
+  "etcd's election observer that requires a leader": (cluster) =>
+    etcdObserver(cluster, "led-vote", REQUIRE_LEADER),
 
   async "a read with max_stale"(cluster) {
     const { change } = await keyToChange(cluster, "stale");

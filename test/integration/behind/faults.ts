@@ -90,6 +90,7 @@ export const FAULTS_OF_ONE = {
   },
 
   "a link that only sends": {
+    hidesLeader: true,
     async inject(cluster) {
       dropIncoming(cluster);
       cluster.defer(() => heal(cluster));
@@ -147,6 +148,14 @@ async function keepWriting({ healthy }, { clients, bytes }) {
     while (performance.now() < endsAt) await healthy.put("load", "x".repeat(bytes));
   };
   await Promise.all(Array.from({ length: clients }, write));
+}
+
+/** Separates all members for longer than they may be behind. */
+export async function outage(cluster) {
+  for (const { proxy } of cluster.all) for (const { name } of cluster.all) proxy.cut(name);
+  await sleep(OUTLAST_MS);
+  await until("the member is behind", () => cluster.victim.parts.service.lag.isBehind);
+  heal(cluster);
 }
 
 /** Each of these resolves when its fault has ended. */

@@ -5,8 +5,15 @@
  */
 import { beforeAll, describe, test, vi } from "vitest";
 import { sampled } from "../../support/sized.ts";
-import { CHANGE, CLIENTS_OF_ALL, CLIENTS_OF_ONE, etcdWatch, RETRYABLE } from "./clients.ts";
-import { FAULTS_OF_ALL, FAULTS_OF_ONE } from "./faults.ts";
+import {
+  CHANGE,
+  CLIENTS_OF_ALL,
+  CLIENTS_OF_ONE,
+  etcdWatch,
+  PATIENT_CLIENTS,
+  RETRYABLE,
+} from "./clients.ts";
+import { FAULTS_OF_ALL, FAULTS_OF_ONE, outage } from "./faults.ts";
 import { interceptWrites, startServers } from "./servers.ts";
 
 /** Only a failing row waits this long. A long poll that ends with 304 also fails its row. */
@@ -25,11 +32,10 @@ function startInTurn(...args) {
   return started;
 }
 
-async function openClients(cluster) {
+async function openClients(cluster, all = { ...CLIENTS_OF_ALL, ...CLIENTS_OF_ONE }) {
   const clients = {};
   // Those with a time limit start last.
-  for (const [name, open] of Object.entries({ ...CLIENTS_OF_ALL, ...CLIENTS_OF_ONE }))
-    clients[name] = await open(cluster);
+  for (const [name, open] of Object.entries(all)) clients[name] = await open(cluster);
   return clients;
 }
 
@@ -55,16 +61,25 @@ describe.concurrent("the clients of a member", () => {
     await expectOutcomes(context.expect, clients, (_name, outcome) => outcome === CHANGE);
   });
 
+  const roles = ["follower", "learner", "leader"];
+  test.for(roles)("outlast an outage at a %s, if they require no leader", async (role, context) => {
+    const cluster = await startInTurn(role, {}, context.onTestFinished);
+    const clients = await openClients(cluster, PATIENT_CLIENTS);
+    await outage(cluster);
+    await expectOutcomes(context.expect, clients, (_name, outcome) => outcome === CHANGE);
+  });
+
   const rows = Object.keys(FAULTS_OF_ONE).flatMap((fault, at) =>
-    sampled(["follower", "learner", "leader"], 3, at).map((role) => [role, fault]),
+    sampled(roles, 3, at).map((role) => [role, fault]),
   );
   test.for(rows)("are not left waiting by a %s with %s", async ([role, fault], context) => {
-    const { settings, inject } = FAULTS_OF_ONE[fault];
+    const { settings, inject, hidesLeader } = FAULTS_OF_ONE[fault];
     const cluster = await startInTurn(role, settings, context.onTestFinished);
     const plainWatch = await etcdWatch(cluster, "plain", {});
     const clients = await openClients(cluster);
     await inject(cluster);
     await expectOutcomes(context.expect, clients, (name, outcome) => {
+      if (hidesLeader && name in PATIENT_CLIENTS) return outcome === null;
       return outcome === CHANGE || (outcome === RETRYABLE && name in CLIENTS_OF_ONE);
     });
     await context.expect

@@ -64,19 +64,20 @@ test("messages sent in one event loop turn form one batch", async () => {
   expect(transport.stats().get(n2)?.batches).toBe(1);
 });
 
-test("a peer gets cluster time only while its release reads it", async () => {
+test("a peer's headers say whether it reads cluster time, and whether it fences locks", async () => {
   const server = await lab.server();
   let isOld = false;
   const proxy = await lab.raw((near) => {
     const far = connect(server.port, "127.0.0.1").on("error", () => {});
     near.on("close", () => far.destroy()).pipe(far);
     far.setEncoding("latin1").on("data", (text: string) => {
-      near.write(isOld ? text.replace("quorate-times: 1\r\n", "") : text, "latin1");
+      near.write(isOld ? text.replace(/quorate-(times|lock-fence): 1\r\n/g, "") : text, "latin1");
     });
   });
   const { transport } = lab.transport();
   transport.setPeers(new Map([[n2, proxy.url]]));
   expect(transport.readsTimes(n2)).toBe(false);
+  expect(transport.fencesLocks(n2)).toBeNull();
   for (isOld of [false, true, false]) {
     for (const socket of proxy.sockets) socket.destroy();
     await until("the stream is closed", () => !transport.stats().get(n2).isConnected);
@@ -87,6 +88,7 @@ test("a peer gets cluster time only while its release reads it", async () => {
       expect(server.received.pop().time).toBe(isOld ? undefined : time);
     }
     expect(transport.readsTimes(n2)).toBe(!isOld);
+    expect(transport.fencesLocks(n2)).toBe(!isOld);
   }
 });
 

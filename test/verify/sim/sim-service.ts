@@ -90,6 +90,7 @@ export class SimServices {
       peerUrlOf: () => null,
       scrubStatus: () => life.scrub.counters(),
       capacity: () => this.deps.capacity(life),
+      fencesLocks: () => true,
       readsTimes: () => this.deps.network.oldNodes.size === 0,
       formatOf: () => FORMAT,
       wallClock: this.deps.wallClock && (() => this.deps.wallClock(node)),

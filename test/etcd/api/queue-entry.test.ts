@@ -1,0 +1,118 @@
+/** A failed `Lock` or `Campaign` leaves no key, and never deletes that of a call that succeeded. */
+import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { Election } from "../../../src/etcd/proto/election_pb.ts";
+import { Lease } from "../../../src/etcd/proto/etcd_pb.ts";
+import { Lock } from "../../../src/etcd/proto/lock_pb.ts";
+import { Code } from "../../../src/net/grpc/status.ts";
+import { ServiceError } from "../../../src/net/request/errors.ts";
+import { until } from "../../support/until.ts";
+import { startEtcdSite } from "./etcd-site.ts";
+import { RpcClient } from "./rpc-client.ts";
+
+const name = Buffer.from("job");
+const KEY = "job/2";
+const OK = { code: Code.ok };
+
+/** Lease 1 holds the lock, and `wait` starts a call with lease 2. */
+async function start(method) {
+  const site = await startEtcdSite();
+  const { service } = site;
+  const client = new RpcClient(site.url);
+  onTestFinished(() => site.close());
+  onTestFinished(() => client.close());
+  for (const ID of [1n, 2n]) await client.call(Lease.method.leaseGrant, { ID, TTL: 600n });
+  await client.call(method, { name, lease: 1n });
+  const wait = async () => {
+    const { count } = service.watches;
+    const call = client.open(method).send({ name, lease: 2n });
+    call.stream.end();
+    await until("the call waits", () => service.watches.count > count);
+    return call;
+  };
+  const cancel = async (call) => {
+    const { count } = service.watches;
+    call.stream.destroy();
+    await until("the call has ended", () => service.watches.count < count);
+  };
+  /** Cancels a call, and returns a function that delivers its delayed delete. */
+  const cancelLate = async (call) => {
+    const write = vi.spyOn(service, "write").mockReturnValueOnce(new Promise(() => {}));
+    await cancel(call);
+    const [command, options] = write.mock.lastCall;
+    write.mockRestore();
+    return () => service.write(command, { ...options, deadline: options.deadline + 60_000 });
+  };
+  const unlock = () => client.call(Lock.method.unlock, { key: Buffer.from("job/1") });
+  const hasKey = () => service.locks.queues.has(KEY);
+  return { client, service, wait, cancel, cancelLate, unlock, hasKey };
+}
+
+describe.each([Lock.method.lock, Election.method.campaign])("$name", (method) => {
+  test("a call that fails on a node that is cut off deletes its key later", async () => {
+    const { service, wait, cancel, hasKey } = await start(method);
+    const call = await wait();
+    vi.spyOn(service.leaderLoss, "isCutOff", "get").mockReturnValue(true);
+    vi.spyOn(service, "write").mockRejectedValueOnce(new ServiceError("COMMIT_TIMEOUT", "late"));
+    await cancel(call);
+    await expect.poll(hasKey).toBe(false);
+  });
+
+  test.each([false, null])("no late delete is sent if allFenceLocks is %s", async (value) => {
+    const { service, wait, cancel } = await start(method);
+    const call = await wait();
+    vi.spyOn(service.leaderLoss, "isCutOff", "get").mockReturnValue(true);
+    vi.spyOn(service, "allFenceLocks", "get").mockReturnValue(value);
+    const write = vi.spyOn(service, "write");
+    await cancel(call);
+    expect(write).not.toHaveBeenCalled();
+  });
+
+  test("a late delete does not release the lock of a retry", async () => {
+    const { client, wait, cancelLate, unlock, hasKey } = await start(method);
+    const deliver = await cancelLate(await wait());
+    await unlock();
+    expect(await client.call(method, { name, lease: 2n })).toHaveProperty("header");
+    await deliver();
+    expect(hasKey()).toBe(true);
+  });
+
+  test("a late delete does not release the lock of an earlier call", async () => {
+    const { wait, cancelLate, unlock, hasKey } = await start(method);
+    const earlier = await wait();
+    const deliver = await cancelLate(await wait());
+    await unlock();
+    expect(await earlier.ended()).toMatchObject(OK);
+    await deliver();
+    expect(hasKey()).toBe(true);
+  });
+
+  test("a retry that fails deletes the key that it has found", async () => {
+    const { wait, cancel, cancelLate, hasKey } = await start(method);
+    await cancelLate(await wait());
+    await cancel(await wait());
+    await expect.poll(hasKey).toBe(false);
+  });
+
+  test("a holder keeps the lock if it repeats its call, and that fails", async () => {
+    const { client, service } = await start(method);
+    const refusal = new ServiceError("OVERLOADED", "busy");
+    vi.spyOn(service.reads, "waitAndAuthorize").mockRejectedValueOnce(refusal);
+    const result = await client.call(method, { name, lease: 1n });
+    expect(result).toMatchObject({ code: Code.resourceExhausted });
+    expect(service.locks.queues.has("job/1")).toBe(true);
+  });
+
+  test("a waiter and an observer outlast an outage that begins with the handover", async () => {
+    const { client, service, wait, unlock } = await start(method);
+    const call = await wait();
+    const observer = client.open(Election.method.observe).send({ name });
+    observer.stream.end();
+    await observer.response(0);
+    const read = vi.spyOn(service.reads, "waitAndAuthorize");
+    for (const code of ["READ_TIMEOUT", "READ_TIMEOUT", "NO_LEADER", "NO_LEADER"])
+      read.mockRejectedValueOnce(new ServiceError(code, "no quorum"));
+    await unlock();
+    expect(await call.ended()).toMatchObject(OK);
+    expect(await observer.response(1)).toMatchObject({ kv: { lease: 2n } });
+  });
+});
