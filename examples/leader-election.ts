@@ -13,8 +13,15 @@ const name = process.argv[2] ?? `process ${process.pid}`;
 const election = client.election("examples/leader");
 
 for (;;) {
-  const { signal } = await election.campaign(name, { ttlMs: 3_000 });
+  const leadership = await election.campaign(name, { ttlMs: 3_000 });
   console.log(`${name} leads`);
-  while (!signal.aborted) await sleep(100); // The work that only the leader does.
+  try {
+    for (;;) {
+      leadership.throwIfLost(); // Unlike `signal`, this notices a pause at once.
+      await sleep(100); // One step of work. Protect its writes with `leadership.guard`.
+    }
+  } catch (error) {
+    if (!leadership.signal.aborted) throw error;
+  }
   console.log(`${name} does not lead any more`);
 }

@@ -19,6 +19,15 @@ func main() {
 	check(err)
 	election := concurrency.NewElection(session, "jobs")
 	check(election.Campaign(client.Ctx(), os.Args[1]))
+
+	// The lease can expire unnoticed, even during Campaign, so guard every write.
+	guard := clientv3.Compare(clientv3.CreateRevision(election.Key()), "=", election.Rev())
+	write := clientv3.OpPut("examples/worker", os.Args[1])
+	result, err := client.Txn(client.Ctx()).If(guard).Then(write).Commit()
+	check(err)
+	if !result.Succeeded {
+		log.Fatal("the lease has expired")
+	}
 	fmt.Println(os.Args[1], "leads")
 	<-session.Done() // Work until then.
 	log.Fatal("the lease has expired")

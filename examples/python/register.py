@@ -13,17 +13,18 @@ async def renew(lease):
     sys.exit("the lease has expired")
 
 
-async def follow(client):
+async def show(client):
     listed = await client.get_prefix(b"web/")
-    instances = {item.key.decode() for item in listed}
-    print(*sorted(instances))
-    start = listed.header.revision + 1
-    async for event in await client.watch_prefix(b"web/", start_revision=start):
-        if event.kind == aetcd.EventKind.PUT:
-            instances.add(event.kv.key.decode())
-        else:
-            instances.remove(event.kv.key.decode())
-        print(*sorted(instances))
+    print(*sorted(item.key.decode() for item in listed))
+    return listed.header.revision
+
+
+async def follow(client):
+    shown = await show(client)
+    async for event in await client.watch_prefix(b"web/", start_revision=shown + 1):
+        # An event may be only part of a transaction, so list again.
+        if event.kv.mod_revision > shown:
+            shown = await show(client)
 
 
 async def main(address):

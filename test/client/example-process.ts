@@ -22,6 +22,10 @@ export class ExampleProcess {
     onTestFinished(() => this.end("SIGKILL").then(() => {}));
   }
 
+  get hasEnded(): boolean {
+    return this.#child.exitCode !== null || this.#child.signalCode !== null;
+  }
+
   async printed(line: string): Promise<void> {
     await until(`the example prints: ${line}`, () => this.lines.includes(line));
   }
@@ -37,8 +41,7 @@ export class ExampleProcess {
 
   /** Resolves with the exit code. */
   async end(signal?: NodeJS.Signals): Promise<number | null> {
-    const { exitCode, signalCode } = this.#child;
-    if (exitCode !== null || signalCode !== null) return exitCode;
+    if (this.hasEnded) return this.#child.exitCode;
     const exited = once(this.#child, "exit");
     if (signal !== undefined) this.signal(signal);
     const [code] = (await exited) as [number | null];

@@ -11,6 +11,7 @@ import { until } from "../support/until.ts";
 const ROOT = join(import.meta.dirname, "..", "..");
 const HOOK = pathToFileURL(join(import.meta.dirname, "package-from-source.ts")).href;
 const STOP = pathToFileURL(join(import.meta.dirname, "stop-after-first-line.ts")).href;
+const STEPS = pathToFileURL(join(import.meta.dirname, "stop-in-first-step.ts")).href;
 
 let fixture: Awaited<ReturnType<typeof clusterAndClient>>;
 beforeAll(async () => {
@@ -36,6 +37,15 @@ test("leader-election: another process leads after the leader was killed", async
   expect(bob.lines).toEqual([]);
   await alice.end("SIGKILL");
   await bob.printed("bob leads");
+});
+
+test("leader-election: a leader that was paused for too long starts no more work", async () => {
+  const alice = start("leader-election", ["alice"], [STEPS]);
+  await alice.printed("step 1");
+  await start("leader-election", ["bob"]).printed("bob leads");
+  alice.signal("SIGCONT");
+  await alice.printed("alice does not lead any more");
+  expect(alice.lines).toEqual(["alice leads", "step 1", "alice does not lead any more"]);
 });
 
 test("service-discovery: instances see each other join, leave and fail", async () => {
