@@ -54,6 +54,11 @@ async function readRecent(target, known, signal) {
 
 /** `target` is `{ key }` or `{ prefix }`. */
 export function Changes({ target }) {
+  // The rows of a cluster that was replaced must not be kept.
+  return html`<${ChangeList} key=${state.overview?.cluster.id} target=${target} />`;
+}
+
+function ChangeList({ target }) {
   const known = useRef({ current: 0, rows: [] });
   const read = async (signal) => (known.current = await readRecent(target, known.current, signal));
   const { data, error } = useCurrent(read, target);

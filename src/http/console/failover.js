@@ -21,22 +21,35 @@ export async function failOver() {
   // Nodes accept requests only from pages at a member's client URL, or with --allow-origin.
   const candidates = new Set([location.origin, ...origins]);
   candidates.delete(state.origin);
-  const found = await Promise.any([...candidates].map(overviewAt)).catch(() => null);
+  const found = await chooseNode([...candidates], overview.store.revision);
   if (found === null) {
     const isAtMember = overview.members.map(originOf).includes(location.origin);
     if (!isAtMember && state.problem !== null) await moveToOneOf(origins);
     return null;
   }
   connectTo(found.origin);
-  notify(`${failed} stopped responding. Connected to ${found.overview.answered_by}.`);
+  const warning = found.revision < overview.store.revision ? ", which has older data" : "";
+  notify(`${failed} stopped responding. Connected to ${found.overview.answered_by}${warning}.`);
   return found.overview;
+}
+
+/** Returns the first node that has `revision`, or else the one with the newest data, or null. */
+async function chooseNode(origins, revision) {
+  let newest = null;
+  const probe = async (origin) => {
+    const node = await overviewAt(origin);
+    if (newest === null || node.revision > newest.revision) newest = node;
+    if (node.revision < revision) throw new Error("older data");
+    return node;
+  };
+  return Promise.any(origins.map(probe)).catch(() => newest);
 }
 
 async function overviewAt(origin) {
   const signal = AbortSignal.timeout(TIMEOUT_MS);
   const overview = await request("/v1/overview", { origin, signal });
   if (overview.cluster.id !== state.overview.cluster.id) throw new Error("another cluster");
-  return { origin, overview };
+  return { origin, overview, revision: overview.store.revision };
 }
 
 /**

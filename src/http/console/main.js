@@ -5,14 +5,19 @@ import { keyLabel } from "./bytes.js";
 import { Cluster } from "./cluster.js";
 import { Dialog, isDialogOpen } from "./dialog.js";
 import { healthOf, OtherNodes } from "./health.js";
+import { periodically, useRead } from "./hooks.js";
 import { Keys } from "./keys.js";
 import { Leases } from "./leases.js";
 import { startPolling } from "./poll.js";
+import { readHistory } from "./revision-times.js";
 import { navigate, startRouter } from "./router.js";
 import { routeToHash, TABS } from "./routes.js";
 import { change, onChange, state } from "./store.js";
 import { Usage } from "./usage.js";
 import { Users } from "./users.js";
+
+/** The lag above which the console warns about its node. */
+const LAG_MAX = "5s";
 
 const VIEWS = {
   cluster: { title: "Cluster", View: Cluster },
@@ -86,8 +91,19 @@ function Header() {
 /** Warns that the data on other tabs may be out of date. */
 function Outage() {
   const { tone, title, text } = healthOf(state);
-  if (tone !== "red") return null;
+  if (tone !== "red") return state.overview && html`<${Lag} />`;
   return html`<div class="banner" role="status"><b>${title}.</b> ${text} <${OtherNodes} /></div>`;
+}
+
+/** A node can be behind although it reaches a majority. */
+function Lag() {
+  const node = state.overview.answered_by;
+  const read = (signal) => readHistory({ max_stale: LAG_MAX }, signal);
+  const { error } = useRead(read, node, periodically());
+  if (error?.code !== "TOO_STALE") return null;
+  return html`<div class="banner" role="status">
+    <b>${node} is behind.</b> Data may be out of date.
+  </div>`;
 }
 
 function Footer() {

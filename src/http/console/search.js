@@ -53,8 +53,8 @@ function contains(name, text) {
   return keyLabel(name).toLowerCase().includes(text.toLowerCase());
 }
 
-async function* deletedKeys(scopes, signal) {
-  const { oldest_revision: since, current_revision: until } = await readHistory({}, signal);
+async function* deletedKeys(scopes, until, signal) {
+  const { oldest_revision: since } = await readHistory({}, signal);
   for (const scope of scopes) {
     const target = scope.isFolder ? { prefix: scope.key } : { key: scope.key };
     for await (const { key, revision } of eventsOf(target, { since, events: "delete" }, signal)) {
@@ -68,14 +68,17 @@ async function* deletedKeys(scopes, signal) {
 async function* matches(query, signal) {
   await new Promise((resolve) => setTimeout(resolve, TYPING_MS));
   const scopes = await scopesOf(signal);
+  // All pages are read at one revision, or a key that moves could be found twice or not at all.
+  const revision =
+    query.revision ?? (await readHistory({ min_revision: state.minRevision }, signal)).revision;
   const [existing, deleted] = [new Set(), new Set()];
-  for await (const key of existingMatches(query, scopes, signal)) {
+  for await (const key of existingMatches({ ...query, revision }, scopes, signal)) {
     for (const name of [...parentFolders(key), key]) existing.add(name);
     yield { kind: "key", name: key };
   }
   if (query.revision !== null) return;
   const isGone = (name) => contains(name, query.text) && !existing.has(name);
-  for await (const key of deletedKeys(scopes, signal)) {
+  for await (const key of deletedKeys(scopes, revision, signal)) {
     if (!isGone(key)) continue;
     const folder = parentFolders(key).find((each) => isGone(each) && isReadable(each, scopes));
     const name = folder ?? key;
