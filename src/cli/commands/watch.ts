@@ -55,7 +55,8 @@ runs once for each change, in order, with these variables:
   QUORATE_VALUE     the new value, if it is text of at most 100,000 bytes
   QUORATE_REVISION  the revision of the change
 If the program fails, the watch exits with the same code and prints how to resume: with --since, or
-with --initial if it had not yet processed all existing keys.
+with --initial if it had not yet processed all existing keys. Resuming repeats all changes of the
+revision at which the program failed.
 
 Examples:
   quorate watch greeting
