@@ -39,7 +39,7 @@ export class LagMonitor {
   readonly #deps: LagMonitorDeps;
   /** The lag during which this process ran. A pause may have hit all members. */
   readonly #running = new LagTimer();
-  /** The lag during which it also knew a leader. An outage may have hit all members too. */
+  /** The lag during which it also heard a leader. An outage may have hit all members too. */
   readonly #withLeader = new LagTimer();
 
   constructor(deps: LagMonitorDeps) {
@@ -96,9 +96,11 @@ export class LagMonitor {
     const lagMs = status.role === "leader" ? 0 : this.measures.lagMs(status);
     // A node notices a failed leader after up to two election timeouts.
     const limitMs = timeouts.silenceMs + 2 * limits.electionMs + status.lagAllowanceMs;
+    // A member without a vote starts no election, so it remembers a leader that has failed.
+    const hasLeader = status.leader !== null && (status.lastContactMs ?? 0) < timeouts.catchUpMs;
     const wasBehind = this.#running.isExpired;
     this.#running.advance(ranMs, lagMs, limitMs);
-    this.#withLeader.advance(status.leader === null ? 0 : ranMs, lagMs, limitMs);
+    this.#withLeader.advance(hasLeader ? ranMs : 0, lagMs, limitMs);
     if (this.#running.isExpired && !wasBehind && Number.isFinite(lagMs))
       warn?.("this node has no leader, or is far behind it: it ends its watches and waiters");
     this.#notify(this.#running);
