@@ -73,6 +73,8 @@ export const FAULTS_OF_ONE = {
   },
 
   "a link that is too slow": {
+    // The leader's requests time out before they arrive.
+    hidesLeader: true,
     async inject({ victim, others, healthy, defer }) {
       // A leader with such a link would keep the majority from committing, so it hands over.
       await eventually(() => healthy.cluster.transfer(others[0].name));

@@ -103,6 +103,7 @@ test("a follower whose heartbeats are as late as its entries tells its clients",
   expect(run.ended).toEqual([`${run.follower.id} NO_LEADER`]);
   expect(await run.readStale(10_000)).toBe("TOO_STALE");
   expect(() => run.watch(run.follower)).toThrow("is far behind");
+  expect(run.serviceOf(run.follower).lag.isBehindLeader).toBe(true);
 });
 
 test.each([
