@@ -1,6 +1,8 @@
 /** Prints what `quorate inspect` has found in a data directory. */
 import { Buffer } from "node:buffer";
 import { truncate, type Output, type Row, decodeUtf8 } from "./output.ts";
+import { warn } from "./session.ts";
+import type { LazyEntries } from "../core/storage/entry-ranges.ts";
 import { isRecovering } from "../core/raft/recovering.ts";
 import { decodeCommand } from "../core/kv/commands/command.ts";
 import { roleOf } from "../service/cluster/cluster-view.ts";
@@ -13,11 +15,11 @@ import { oneLine, stepsOnLines } from "../lib/text.ts";
 const TABLE_ROWS_MAX = 1_000;
 
 /** Prints tables or JSON, with the entries `from` to `to`. */
-export function printDirectoryReport(
-  { identity, configuration, snapshots, entries, problems, advice }: Omit<Inspection, "lastIndex">,
+export async function printDirectoryReport(
+  { identity, configuration, snapshots, entriesBetween, problems, advice }: Inspection,
   { from, to }: { readonly from: number; readonly to: number },
   output: Output,
-): void {
+): Promise<void> {
   const print = (type: string, rows: readonly Row[], more: readonly object[] = []) => {
     output.lines(rows.map((row, at) => ({ row, data: { type, ...row, ...more[at] } })));
   };
@@ -44,28 +46,33 @@ export function printDirectoryReport(
       return { snapshot: name, index, term, revision, compact_revision: compactRevision, bytes };
     }),
   );
-  printEntries(
-    entries.filter(({ index }) => index >= from && index <= to),
-    output,
-  );
+  await printEntries(entriesBetween(from, to), output);
   for (const problem of problems) {
     output.printUnescaped(output.colourize("red", oneLine(problem)), { type: "problem", problem });
   }
   if (advice) output.print(stepsOnLines(advice.text), { type: "advice", ...advice });
 }
 
-/** Decodes a page at a time, because a long log does not fit in memory as text. */
-function printEntries(entries: readonly Entry[], output: Output): void {
-  const pageSize = output.format === "table" ? TABLE_ROWS_MAX : 1;
-  for (let at = 0; at < entries.length; at += pageSize) {
-    const lines = entries.slice(at, at + pageSize).map((entry) => {
-      const { index, term, kind } = entry;
-      const content = contentOf(entry);
-      const row = { index, term, kind, content: formatContent(content) };
-      return { row, data: { type: "entry", ...row, content } };
-    });
-    output.lines(lines);
+/** Decodes one entry at a time, because a long log does not fit in memory. */
+export async function printEntries(entries: LazyEntries, output: Output): Promise<void> {
+  const page: Row[] = [];
+  let missing = entries.length;
+  for (const entry of entries) {
+    const { index, term, kind } = entry;
+    const content = contentOf(entry);
+    if (output.format === "table") {
+      // A truncated string would keep the whole value in memory, unlike its copy.
+      page.push({ index, term, kind, content: Buffer.from(formatContent(content)).toString() });
+      if (page.length === TABLE_ROWS_MAX) output.table(page.splice(0));
+    } else {
+      output.print("", { type: "entry", index, term, kind, content });
+    }
+    missing -= 1;
+    await output.drain();
   }
+  output.table(page);
+  if (missing > 0)
+    warn(`the node has removed ${missing} of these entries before they were printed`);
 }
 
 /** Formats the content of an entry for a table, such as `put key=a value=1`. */

@@ -8,7 +8,8 @@ import { formatTimeLeft } from "./units.ts";
 /** A stream such as standard output. */
 export interface OutputStream {
   readonly isTTY?: boolean;
-  write(data: string | Uint8Array): unknown;
+  readonly writableNeedDrain?: boolean;
+  write(data: string | Uint8Array, done?: () => void): unknown;
   /** Whether the stream supports colours, and `NO_COLOR` is not set. */
   hasColors?(): boolean;
 }
@@ -95,6 +96,13 @@ export class Output {
   /** Prints bytes without any change. */
   raw(bytes: Uint8Array): void {
     this.#stream.write(bytes);
+  }
+
+  /** Waits for a slow reader of a pipe, so that long output does not pile up in memory. */
+  async drain(): Promise<void> {
+    if (this.#stream.writableNeedDrain !== true) return;
+    // Unlike the `drain` event, this callback also runs if the stream fails.
+    await new Promise<void>((resolve) => this.#stream.write("", resolve));
   }
 
   /** Colours the text if the terminal supports colours. */

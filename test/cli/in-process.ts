@@ -1,8 +1,13 @@
 /** Runs the command line in the test's own process, which takes milliseconds. */
-import { PassThrough, Readable } from "node:stream";
+import { PassThrough, Readable, type Writable } from "node:stream";
 import { runCommandLine } from "../../src/cli/program.ts";
 import { cleanEnv } from "../support/node-process.ts";
 import type { RunOptions, Result } from "./run.ts";
+
+interface Options extends RunOptions {
+  /** Receives both outputs, which are then not collected. */
+  readonly pipe?: Writable;
+}
 
 let previous: Promise<unknown> = Promise.resolve();
 
@@ -10,13 +15,13 @@ let previous: Promise<unknown> = Promise.resolve();
  * Like `quorate` in run.ts, but in this process and serialized. Do not use it for commands that
  * serve, wait for signals or other commands, read a password, or spawn a program.
  */
-export function inProcess(args: readonly string[], given: RunOptions = {}): Promise<Result> {
+export function inProcess(args: readonly string[], given: Options = {}): Promise<Result> {
   const result = previous.then(() => run(args, given));
   previous = result.catch(() => {});
   return result;
 }
 
-async function run(args: readonly string[], given: RunOptions): Promise<Result> {
+async function run(args: readonly string[], given: Options): Promise<Result> {
   const printed = { stdout: "", stderr: "" };
   const keyboard = Object.assign(new PassThrough(), { isTTY: true });
   const sink = (name: keyof typeof printed, isTTY = false) => {
@@ -34,8 +39,8 @@ async function run(args: readonly string[], given: RunOptions): Promise<Result> 
     argv: [process.execPath, "quorate", ...args],
     env: { ...cleanEnv(), ...given.env },
     stdin: given.answer ? keyboard : Readable.from([Buffer.from(given.input ?? "")]),
-    stdout: sink("stdout", given.terminal),
-    stderr: sink("stderr"),
+    stdout: given.pipe ?? sink("stdout", given.terminal),
+    stderr: given.pipe ?? sink("stderr"),
   };
   const originals = Object.entries(replaced).map(([name, value]) => {
     const original = Object.getOwnPropertyDescriptor(process, name);

@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { printDirectoryReport } from "../../src/cli/inspect-output.ts";
+import { printEntries } from "../../src/cli/inspect-output.ts";
 import { Output } from "../../src/cli/output.ts";
 import { boltRecord, writeBolt } from "../../src/etcd/files/bolt-writer.ts";
 import { keyRecordOf } from "../../src/etcd/files/records.ts";
@@ -93,11 +93,10 @@ test("reports a snapshot that is truncated or has a wrong checksum as damaged", 
   }
 });
 
-function shown(command): string {
+async function shown(command): Promise<string> {
   let text = "";
   const entries = [{ index: 1, term: 1, kind: "command", data: encodeCommand(command) }];
-  const found = { identity: null, configuration: null, snapshots: [], entries, problems: [] };
-  printDirectoryReport(found, { from: 1, to: 1 }, new Output({ write: (line) => (text += line) }));
+  await printEntries(entries, new Output({ write: (line) => (text += line) }));
   return text;
 }
 
@@ -105,9 +104,9 @@ test.for([
   { type: "addBcrypt", user: "ann", passwordHash: "SECRET", bcrypt: "SECRET" },
   { type: "addUser", user: "ann", passwordHash: "SECRET" },
   { type: "addToken", user: "ann", hash: "SECRET", purpose: null, ttlMs: 1 },
-])("redacts the hashes in a $type command", (change) => {
+])("redacts the hashes in a $type command", async (change) => {
   const author = { user: "root", authRevision: 1, token: "SECRET" };
-  const text = shown({ type: "as", author, command: { type: "auth", change } });
+  const text = await shown({ type: "as", author, command: { type: "auth", change } });
   expect(text).toContain('"user":"ann"');
   expect(text).not.toContain("SECRET");
 });
@@ -117,6 +116,7 @@ test("hides only the secret fields of commands", async () => {
     seed: 1,
     numRuns: 300,
   });
-  const hidden = commands.flatMap((each) => shown(each).match(/\w+(?=":"\(hidden\))/g) ?? []);
+  const texts = await Promise.all(commands.map(shown));
+  const hidden = texts.flatMap((text) => text.match(/\w+(?=":"\(hidden\))/g) ?? []);
   expect(hidden.filter((name) => !["password_hash", "hash", "token"].includes(name))).toEqual([]);
 });

@@ -70,7 +70,7 @@ export function addInspectCommand(program: Command): void {
         const { printDirectoryReport: show } = await import("../inspect-output.ts");
         const found = inspect(path);
         const last = to ?? (from === undefined ? found.lastIndex : Infinity);
-        show(found, { from: from ?? last - ENTRIES + 1, to: last }, output);
+        await show(found, { from: from ?? last - ENTRIES + 1, to: last }, output);
         if (found.problems.length > 0) process.exitCode = EXIT.no;
       });
     });

@@ -51,12 +51,10 @@ function recoverAndPrint(config: Config, { beforeEntry, ...flags }: Flags): Prom
   return runOffline(flags, async (output) => {
     // Imported here, as the other commands start faster without it.
     const { recover } = await import("../../server/offline/recover.ts");
-    const { printDirectoryReport } = await import("../inspect-output.ts");
-    const onLoss = (loss: Loss): void => {
+    const { printEntries } = await import("../inspect-output.ts");
+    const onLoss = async (loss: Loss): Promise<void> => {
       warn(lossMessage(loss));
-      const report = { ...loss, identity: null, configuration: null, snapshots: [], problems: [] };
-      const all = { from: 0, to: Infinity };
-      printDirectoryReport(report, all, new Output(process.stderr, flags.output));
+      await printEntries(loss.entries, new Output(process.stderr, flags.output));
     };
     const { name, dataDir } = config;
     const options = { beforeEntry, onLoss };

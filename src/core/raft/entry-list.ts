@@ -26,6 +26,10 @@ export class EntryList implements Entries {
   /** The size of all entries, including the dropped ones. */
   #endBytes = 0;
 
+  get last(): Entry | undefined {
+    return this.at(-1);
+  }
+
   push({ bytes: { buffer, byteOffset, length } }: Entry): void {
     let run = this.#runs.at(-1);
     if (run?.buffer !== buffer || run.offsets.at(-1) !== byteOffset) {

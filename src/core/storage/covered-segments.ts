@@ -45,7 +45,8 @@ export function coveredSegments(
   return [];
 }
 
-function startOf(disk: ReadableDisk, sequence: number): ReturnType<typeof readSegmentStart> {
+/** Reads only the first sector of a segment. Returns null if that is damaged. */
+export function startOf(disk: ReadableDisk, sequence: number): ReturnType<typeof readSegmentStart> {
   const sector = disk.read(segmentName(sequence), { offset: 0, length: SECTOR_BYTES });
   return readSegmentStart(sector, sequence);
 }

@@ -9,17 +9,22 @@ import { isQuorum } from "../raft/quorum.ts";
 import {
   type Configuration,
   type HardState,
-  type Index,
   type NodeId,
   ZERO_POSITION,
   type Position,
 } from "../raft/types.ts";
 import type { SavedState } from "../raft/options.ts";
 import type { CommitRecord } from "./commit-record.ts";
-import { coveredSegments } from "./covered-segments.ts";
+import { coveredSegments, startOf } from "./covered-segments.ts";
 import type { Disk, OnDurable, ReadableDisk } from "./disk.ts";
 import type { ReadSegments } from "./read-ahead.ts";
-import { type RecoveredLog, recoverLog } from "./recovery.ts";
+import {
+  checkLog,
+  type LogOrProblem,
+  newestRun,
+  type RecoveredLog,
+  recoverLog,
+} from "./recovery.ts";
 import { segmentName, segmentSequence } from "./segment.ts";
 import { type FoundSnapshots, newestSnapshot, type SnapshotFile } from "./snapshot-files.ts";
 import { SnapshotStore } from "./snapshots.ts";
@@ -75,8 +80,7 @@ export function readStorage(disk: ReadableDisk, options: ReadOptions): ReadStora
   const { recoveringAs = null } = options;
   const found = newestSnapshot(disk, options.checked);
   const { newest } = found;
-  const log = readLog(disk, newest?.meta.index ?? ZERO_POSITION.index, options.readSegments);
-  checkContinuity(log, found, recoveringAs !== null);
+  const log = readLog(disk, found, options);
 
   const snapshot = newest?.meta ?? null;
   const isReplaced = snapshot !== null && !containsPosition(log, snapshot);
@@ -125,8 +129,10 @@ export function openStorage(
   };
 }
 
-/** Reads the log, without the segments that the snapshot of `index` makes unnecessary. */
-function readLog(disk: ReadableDisk, index: Index, ahead: ReadSegments = new Map()): RecoveredLog {
+/** Reads the log, without the segments that the newest snapshot makes unnecessary. */
+function readLog(disk: ReadableDisk, found: FoundSnapshots, options: ReadOptions): RecoveredLog {
+  const index = found.newest?.meta.index ?? ZERO_POSITION.index;
+  const ahead: ReadSegments = options.readSegments ?? new Map();
   const sequences = disk.list().flatMap((name) => segmentSequence(name) ?? []);
   const covered = coveredSegments(disk, sequences, index);
   const first = (covered.at(-1)?.sequence ?? -1) + 1;
@@ -140,23 +146,38 @@ function readLog(disk: ReadableDisk, index: Index, ahead: ReadSegments = new Map
       };
       return { sequence, read, isDisposable: ahead.has(sequence) };
     });
-  const log = recoverLog(files, index - COVERED_ENTRIES_MAX);
+  const isRecovering = (options.recoveringAs ?? null) !== null;
+  const [oldest] = newestRun(files);
+  const start = oldest && startOf(disk, oldest.sequence);
+  // Without its snapshot, a log may be too large for the memory. It is refused before it is loaded.
+  if (start && start.position.index > index) usableLog(checkLog(files), found, isRecovering);
+  const log = usableLog(recoverLog(files, index - COVERED_ENTRIES_MAX), found, isRecovering);
   ahead.clear();
-  if (log.kind === "problem") {
-    if (log.isNewer) throw new StorageError(log.line);
-    throw new DamageError(`the log is damaged: ${log.line}`);
-  }
   // If the recovered log starts in a later segment, a reset has replaced all earlier segments.
   const kept = log.segments[0]?.sequence === first ? covered : [];
   const older = sequences.filter((sequence) => sequence < (kept[0]?.sequence ?? first));
   return { ...log, segments: [...kept, ...log.segments], leftovers: [...older, ...log.leftovers] };
 }
 
+/** Throws unless the log is intact, and continues the snapshot. */
+function usableLog<List>(
+  log: LogOrProblem<List>,
+  found: FoundSnapshots,
+  isRecovering: boolean,
+): RecoveredLog<List> {
+  if (log.kind === "problem") {
+    if (log.isNewer) throw new StorageError(log.line);
+    throw new DamageError(`the log is damaged: ${log.line}`);
+  }
+  checkContinuity(log, found, isRecovering);
+  return log;
+}
+
 /**
  * Throws if there is no log, or if there is a gap between the snapshot and the log's first entry.
  */
 function checkContinuity(
-  { base, segments }: RecoveredLog,
+  { base, segments }: RecoveredLog<unknown>,
   { newest, damaged }: FoundSnapshots,
   isRecovering: boolean,
 ): void {

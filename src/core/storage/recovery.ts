@@ -20,6 +20,8 @@ import {
 import { type Batch, readBatch } from "./batch.ts";
 import { type CommitRecord, commitRecordAfter } from "./commit-record.ts";
 import type { FilePart } from "./disk.ts";
+import { EntryRanges } from "./entry-ranges.ts";
+import type { BatchAddress } from "./readable-batches.ts";
 import { SECTOR_BYTES } from "./sector.ts";
 import { type Segment, segmentName } from "./segment.ts";
 
@@ -32,13 +34,13 @@ export interface SegmentFile {
 }
 
 /** The log as it is on disk. */
-export interface RecoveredLog {
+export interface RecoveredLog<List = Entries> {
   readonly kind: "log";
   readonly hardState: HardState;
   /** The position before the first entry. */
   readonly base: Position;
   /** The consecutive entries that start at `base.index + 1`. */
-  readonly entries: Entries;
+  readonly entries: List;
   /** The last commit record, or null if the log has none. */
   readonly commit: CommitRecord | null;
   /** Oldest first. */
@@ -68,34 +70,54 @@ export interface SegmentEnd extends FilePart {
 }
 
 /** Why the log cannot be used, in one line. */
-export interface LogProblem {
+export interface LogProblem<List = Entries> {
   readonly kind: "problem";
   readonly line: string;
   /** True if the log is not damaged, but was written by a newer version. */
   readonly isNewer: boolean;
   /** The entries before the problem. */
-  readonly entries: Entries;
+  readonly entries: List;
+}
+
+export type LogOrProblem<List = Entries> = RecoveredLog<List> | LogProblem<List>;
+
+/** Collects the entries of the log, or only their locations. */
+interface EntryCollector {
+  readonly last: Position | undefined;
+  push(entry: Entry, address: BatchAddress): void;
+  dropFrom(count: number): void;
 }
 
 /**
  * Reads the log from its segments, in the order of their sequence numbers. The entries up to
  * `dropTo`, which a snapshot must cover, are checked but not kept.
  */
-export function recoverLog(files: readonly SegmentFile[], dropTo = 0): RecoveredLog | LogProblem {
+export function recoverLog(files: readonly SegmentFile[], dropTo = 0): LogOrProblem {
+  return recoverWith(files, () => new Replay(new EntryList(), dropTo));
+}
+
+/** Makes the same checks as `recoverLog`, but leaves the entries on disk. */
+export function checkLog(files: readonly SegmentFile[]): LogOrProblem<EntryRanges> {
+  return recoverWith(files, () => new Replay(new EntryRanges(), 0));
+}
+
+function recoverWith<List extends EntryCollector>(
+  files: readonly SegmentFile[],
+  newReplay: () => Replay<List>,
+): LogOrProblem<List> {
   const kept = newestRun(files);
-  const log = recoverFrom(kept, files, dropTo);
+  const log = recoverFrom(kept, files, newReplay());
   if (log.kind === "log") return log;
   // A reset replaces all earlier segments. They were removed, but a crash can undo that.
   const first = kept.findLastIndex(beginsWithReset);
-  return first > 0 ? recoverFrom(kept.slice(first), files, dropTo) : log;
+  return first > 0 ? recoverFrom(kept.slice(first), files, newReplay()) : log;
 }
 
-function recoverFrom(
+function recoverFrom<List extends EntryCollector>(
   kept: readonly SegmentFile[],
   files: readonly SegmentFile[],
-  dropTo: number,
-): RecoveredLog | LogProblem {
-  const replay = new Replay(dropTo);
+  replay: Replay<List>,
+): LogOrProblem<List> {
   const walk = new SegmentWalker(kept[0]?.sequence ?? 1);
   for (const file of kept) {
     const isLast = file === kept.at(-1);
@@ -130,7 +152,7 @@ function beginsWithReset(file: SegmentFile): boolean {
  * are not synced, so a crash may undo some of them. If the gap has another cause, the log starts
  * after the snapshot's end, which the caller detects.
  */
-function newestRun(files: readonly SegmentFile[]): readonly SegmentFile[] {
+export function newestRun(files: readonly SegmentFile[]): readonly SegmentFile[] {
   let first = files.length - 1;
   while (first > 0 && files[first - 1]?.sequence === (files[first]?.sequence ?? 0) - 1) first--;
   return files.slice(Math.max(first, 0));
@@ -162,12 +184,16 @@ class SegmentWalker {
   }
 
   /** Returns null if the segment is valid. */
-  segment(file: SegmentBytes, replay: Replay): LogProblem | null {
+  segment<List extends EntryCollector>(
+    file: SegmentBytes,
+    replay: Replay<List>,
+  ): LogProblem<List> | null {
     const { sequence, bytes, isLast, isDisposable } = file;
-    const problem = (offset: number, what: string, isNewer = false): LogProblem => {
+    const name = segmentName(sequence);
+    const problem = (offset: number, what: string, isNewer = false): LogProblem<List> => {
       return {
         kind: "problem",
-        line: `${segmentName(sequence)}, byte ${offset}: ${what}`,
+        line: `${name}, byte ${offset}: ${what}`,
         isNewer,
         entries: replay.entries,
       };
@@ -193,7 +219,7 @@ class SegmentWalker {
         lastOffset = offset;
         break;
       }
-      const refusal = replay.take(read.batch, offset === 0);
+      const refusal = replay.take(read.batch, { file: name, segment: sequence, offset });
       if (refusal !== null) return problem(offset, refusal);
       for (const entry of read.batch.entries) lastIndex = maxIndex(lastIndex, entry.index);
       this.chain = read.checksum;
@@ -212,21 +238,23 @@ class SegmentWalker {
 }
 
 /** The log after the batches that were read so far. */
-class Replay {
+class Replay<List extends EntryCollector> {
   hardState: HardState = { term: ZERO_POSITION.term, vote: null };
   base: Position | null = null;
-  readonly entries = new EntryList();
+  readonly entries: List;
   commit: CommitRecord | null = null;
   /** The index of the last reset to a snapshot. No entry up to there can be replaced. */
   private resetIndex = -1;
   private readonly dropTo: number;
 
-  constructor(dropTo: number) {
+  constructor(entries: List, dropTo: number) {
+    this.entries = entries;
     this.dropTo = dropTo;
   }
 
   /** Applies the batch. Returns an error message if it is invalid, otherwise null. */
-  take(batch: Batch, isFirstOfSegment: boolean): string | null {
+  take(batch: Batch, address: BatchAddress): string | null {
+    const isFirstOfSegment = address.offset === 0;
     const problem = catchMalformed(() => {
       this.takeHardState(batch, isFirstOfSegment);
       this.takePosition(batch, isFirstOfSegment);
@@ -235,7 +263,7 @@ class Replay {
         this.resetIndex = batch.reset.index;
         this.entries.dropFrom(0);
       }
-      for (const entry of batch.entries) this.takeEntry(entry);
+      for (const entry of batch.entries) this.takeEntry(entry, address);
       this.takeCommit(batch);
     });
     return problem?.message ?? null;
@@ -271,7 +299,7 @@ class Replay {
     }
   }
 
-  private takeEntry(entry: Entry): void {
+  private takeEntry(entry: Entry, address: BatchAddress): void {
     const base = must(this.base, "the segment has no starting position");
     const end = this.end(base);
     if (entry.index > end.index + 1) {
@@ -291,7 +319,7 @@ class Replay {
     if (entry.term < before.term) {
       throw new MalformedError(`${show(entry)} has an older term than ${show(before)}`);
     }
-    if (entry.index > this.dropTo) this.entries.push(entry);
+    if (entry.index > this.dropTo) this.entries.push(entry, address);
     else this.base = { index: entry.index, term: entry.term };
   }
 
@@ -304,7 +332,7 @@ class Replay {
   }
 
   private end(base: Position): Position {
-    return this.entries.at(-1) ?? base;
+    return this.entries.last ?? base;
   }
 }
 

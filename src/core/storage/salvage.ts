@@ -2,12 +2,11 @@
 import type { Entry } from "../raft/entry.ts";
 import type { SavedState } from "../raft/options.ts";
 import { asTerm, type Position, ZERO_POSITION } from "../raft/types.ts";
-import { type Batch, intactEntries, readBatch } from "./batch.ts";
 import type { ReadableDisk } from "./disk.ts";
-import { SECTOR_BYTES } from "./sector.ts";
+import { EntryRanges } from "./entry-ranges.ts";
+import { type ReadableBatch, readableBatches } from "./readable-batches.ts";
 import { segmentSequence } from "./segment.ts";
 import { newestSnapshot, snapshotPosition } from "./snapshot-files.ts";
-import { StorageError } from "./storage-error.ts";
 
 export interface Salvaged {
   /** The newest intact snapshot, and the entries that follow it without a gap. */
@@ -15,7 +14,7 @@ export interface Salvaged {
   readonly snapshotName: string | null;
   readonly damagedSnapshots: readonly string[];
   /** Intact entries beyond the damage. They are unusable, as they may depend on lost ones. */
-  readonly stranded: readonly Entry[];
+  readonly stranded: EntryRanges;
   /** The highest index that the files still mention. The log may have been longer. */
   readonly reached: number;
 }
@@ -33,7 +32,7 @@ export function salvage(disk: ReadableDisk, { suffix, isFinal }: SalvageOptions)
   const snapshot = newest?.meta ?? null;
   const base = snapshot === null ? ZERO_POSITION : { index: snapshot.index, term: snapshot.term };
   const entries: Entry[] = [];
-  const stranded: Entry[] = [];
+  const stranded = new EntryRanges();
   const hardState = { term: base.term, vote: null };
   const saved = { hardState, snapshot, base, entries, recoveringAs: null };
   let [end, committed] = [base.index, 0];
@@ -42,7 +41,10 @@ export function salvage(disk: ReadableDisk, { suffix, isFinal }: SalvageOptions)
   const termAt = (index: number) =>
     index === base.index ? base.term : entries[index - base.index - 1]?.term;
   const restartAt = ({ index, term }: Position): void => {
-    if (index <= base.index) entries.length = stranded.length = 0;
+    if (index <= base.index) {
+      entries.length = 0;
+      stranded.dropFrom(0);
+    }
     isJoined = termAt(index) === term;
   };
   const continues = ({ index, term, kind }: Entry): boolean => {
@@ -54,17 +56,17 @@ export function salvage(disk: ReadableDisk, { suffix, isFinal }: SalvageOptions)
     if (index === base.index + 1 || term === before) return true;
     return kind === "noop" && isFinal(saved, committed);
   };
-  for (const batch of readableBatches(disk, suffix)) {
+  for (const batch of batchesOn(disk, suffix)) {
     if (batch.followsGap) isJoined = null;
     if (batch.position) isJoined = termAt(batch.position.index) === batch.position.term;
     if (batch.reset) restartAt(batch.reset);
     for (const entry of batch.entries) {
       // An entry replaces those from its index on, so they are no loss.
-      stranded.length = stranded.findLastIndex(({ index }) => index < entry.index) + 1;
+      while (stranded.last !== undefined && stranded.last.index >= entry.index) stranded.pop();
       isJoined = continues(entry);
       if (entry.index <= base.index) restartAt(entry);
       else if (isJoined) entries.splice(entry.index - base.index - 1, Infinity, entry);
-      else stranded.push(entry);
+      else stranded.push(entry, batch.address);
     }
     if (isJoined) committed = batch.commit?.index ?? committed;
     hardState.term = batch.hardState?.term ?? hardState.term;
@@ -81,29 +83,11 @@ export function salvage(disk: ReadableDisk, { suffix, isFinal }: SalvageOptions)
   };
 }
 
-type ReadableBatch = Partial<Batch> & Pick<Batch, "entries"> & { readonly followsGap: boolean };
-
-/** A batch names its own location, so the next one can be found after any damage. */
-function* readableBatches(disk: ReadableDisk, suffix: string): Generator<ReadableBatch> {
+function* batchesOn(disk: ReadableDisk, suffix: string): Generator<ReadableBatch> {
   let chain: number | null = null;
-  for (const name of disk.list().filter((each) => each.endsWith(suffix))) {
-    const segment = segmentSequence(name.replace(suffix, ""));
+  for (const file of disk.list().filter((each) => each.endsWith(suffix))) {
+    const segment = segmentSequence(file.replace(suffix, ""));
     if (segment === null) continue;
-    const file = disk.read(name);
-    const bytes = file.subarray(0, file.length - (file.length % SECTOR_BYTES));
-    for (let offset = 0; offset < bytes.length; ) {
-      const read = readBatch(bytes, { segment, offset, chain });
-      if (read.kind === "newer") throw new StorageError(`${name}: ${read.what}`);
-      if (read.kind === "filler") break;
-      if (read.kind === "whole") {
-        yield { ...read.batch, followsGap: chain === null };
-        [chain, offset] = [read.checksum, read.end];
-      } else if (chain === null) {
-        yield { entries: intactEntries(bytes, { segment, offset, chain }), followsGap: true };
-        offset += SECTOR_BYTES;
-      }
-      // The batch may be intact, and only its predecessor missing.
-      else chain = null;
-    }
+    chain = yield* readableBatches(disk.read(file), { file, segment, offset: 0 }, chain);
   }
 }

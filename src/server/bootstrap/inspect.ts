@@ -4,11 +4,15 @@ import { join } from "node:path";
 import { SnapshotReader } from "../../core/kv/snapshot/reader.ts";
 import { must } from "../../lib/assert.ts";
 import { catchMalformed, NewerFormatError } from "../../lib/bytes.ts";
-import type { Entry } from "../../core/raft/entry.ts";
 import { isRecovering } from "../../core/raft/recovering.ts";
 import type { ReadableDisk } from "../../core/storage/disk.ts";
 import { ReadOnlyNodeDisk } from "../../core/storage/disk.nodejs.ts";
-import { recoverLog } from "../../core/storage/recovery.ts";
+import {
+  concatEntries,
+  type EntryRanges,
+  type LazyEntries,
+} from "../../core/storage/entry-ranges.ts";
+import { checkLog } from "../../core/storage/recovery.ts";
 import { segmentSequence } from "../../core/storage/segment.ts";
 import {
   type SnapshotFile,
@@ -31,8 +35,8 @@ interface InspectedSnapshot extends SnapshotFile {
 export interface Inspection extends Pick<NodeFacts, "identity" | "configuration"> {
   /** The intact snapshots, oldest first. */
   readonly snapshots: readonly InspectedSnapshot[];
-  /** All readable entries, including those after any damage. */
-  readonly entries: readonly Entry[];
+  /** The readable entries with these indexes, including those after any damage. */
+  readonly entriesBetween: (from: number, to: number) => LazyEntries;
   /** The last entry that `recover` would keep. */
   readonly lastIndex: number;
   /** One line for each damaged file. */
@@ -101,20 +105,29 @@ function inspectOnce(disk: ReadableDisk, path: string): Inspection {
     problems.push(`${name} is damaged and ${use}`);
   }
   if (report.isQuarantined) problems.push("the node is quarantined: its state diverged");
-  const entries = [
-    ...covered.filter(({ index }) => index <= saved.base.index),
-    ...saved.entries,
-    ...stranded.filter(({ index }) => index > last.index),
-  ];
+  const entriesBetween = (from: number, to: number): LazyEntries =>
+    concatEntries(
+      covered.between(from, Math.min(to, saved.base.index)).readFrom(disk),
+      [...saved.entries].filter(({ index }) => index >= from && index <= to),
+      stranded.between(Math.max(from, last.index + 1), to).readFrom(disk),
+    );
   const decision = decide(report);
   const { action } = decision;
   const advice = action === "start" ? null : { action, text: adviceFor(report, decision, path) };
-  return { identity, configuration, snapshots, entries, lastIndex: last.index, problems, advice };
+  return {
+    identity,
+    configuration,
+    snapshots,
+    entriesBetween,
+    lastIndex: last.index,
+    problems,
+    advice,
+  };
 }
 
 interface CheckedFiles extends Pick<Inspection, "snapshots"> {
-  /** The entries up to the newest snapshot. The report has the rest, so they are not kept twice. */
-  readonly covered: readonly Entry[];
+  /** The entries up to the newest snapshot. The report has the rest. */
+  readonly covered: EntryRanges;
   readonly problems: string[];
 }
 
@@ -130,10 +143,10 @@ function checkFiles(disk: ReadableDisk): CheckedFiles {
     const sequence = segmentSequence(name);
     return sequence === null ? [] : [{ sequence, read: () => disk.read(name) }];
   });
-  const log = recoverLog(files);
+  const log = checkLog(files);
   if (log.kind === "problem") problems.push(log.line);
   const end = snapshots.at(-1)?.meta.index ?? 0;
-  return { snapshots, covered: [...log.entries].filter(({ index }) => index <= end), problems };
+  return { snapshots, covered: log.entries.between(0, end), problems };
 }
 
 /** Recognizes etcd's data directory, and its `member` directory. */

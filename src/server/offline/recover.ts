@@ -15,6 +15,7 @@ import {
   type NodeId,
 } from "../../core/raft/types.ts";
 import type { Disk } from "../../core/storage/disk.ts";
+import { concatEntries, type LazyEntries } from "../../core/storage/entry-ranges.ts";
 import { openStorage } from "../../core/storage/open.ts";
 import { DamageError, StorageError } from "../../core/storage/storage-error.ts";
 import type { Config } from "../config/config.ts";
@@ -49,8 +50,8 @@ export interface Loss {
   readonly lastKept: number;
   /** The highest index that the files still mention. The log may have been longer. */
   readonly reached: number;
-  /** The dropped entries that can still be read. */
-  readonly entries: readonly Entry[];
+  /** The dropped entries that can still be read. They are valid only during `onLoss`. */
+  readonly entries: LazyEntries;
 }
 
 type Settings = IdentitySettings &
@@ -61,7 +62,7 @@ export interface RecoverOptions {
   /** Drops this entry and all later ones. If omitted, the whole log is kept. */
   readonly beforeEntry?: number | undefined;
   /** Called before a damaged directory is changed. Without it, such a directory is refused. */
-  readonly onLoss?: (loss: Loss) => void;
+  readonly onLoss?: (loss: Loss) => Promise<void>;
   readonly files?: DurableFiles;
 }
 
@@ -86,7 +87,7 @@ export async function recover(
     const { identity: old, intact } = report;
     const kept =
       intact === null
-        ? acceptDamage(report, dataDir, options)
+        ? await acceptDamage(report, { disk, dataDir }, options)
         : truncateFrom(report.saved, beforeEntry);
     const saved = clampForgedValues(kept, dataDir);
     const revision = revisionReached(disk, report);
@@ -120,11 +121,11 @@ export async function recover(
 }
 
 /** Reports the loss, and returns what is left. Throws if another member may have more. */
-function acceptDamage(
+async function acceptDamage(
   report: DirectoryReport,
-  dataDir: string,
+  { disk, dataDir }: { readonly disk: Disk; readonly dataDir: string },
   { beforeEntry, onLoss }: RecoverOptions,
-): SavedState {
+): Promise<SavedState> {
   const { damage, last, reached, saved, stranded } = report;
   if (damage !== null && onLoss === undefined) throw new DamageError(damage);
   const decision = decide(report);
@@ -137,10 +138,11 @@ function acceptDamage(
     );
   }
   const kept = beforeEntry === firstLost ? saved : truncateFrom(saved, beforeEntry);
-  const entries = [...saved.entries, ...stranded].slice(kept.entries.length);
+  const truncated = [...saved.entries].slice(kept.entries.length);
+  const entries = concatEntries(truncated, stranded.readFrom(disk));
   const cause =
     damage ?? "the rebuild of this node is unfinished, and its earlier log has more entries";
-  onLoss?.({ damage: cause, lastKept: lastOf(kept).index, reached, entries });
+  await onLoss?.({ damage: cause, lastKept: lastOf(kept).index, reached, entries });
   return kept;
 }
 
@@ -179,7 +181,7 @@ function revisionReached(disk: Disk, { snapshotName, saved, stranded }: Director
   });
   if (problem !== null)
     throw new StorageError(`${snapshotName} cannot be read: ${problem.message}`);
-  for (const { kind, data } of [...saved.entries, ...stranded]) {
+  for (const { kind, data } of concatEntries(saved.entries, stranded.readFrom(disk))) {
     catchMalformed(() => {
       const command =
         kind === "command" && decodeType(data) === "bump" ? decodeCommand(data) : null;

@@ -218,7 +218,10 @@ describe("reading preallocated filler while the node runs", () => {
       list: () => [FIRST],
       read: () => reads.pop() ?? rig.disk.read(FIRST),
     };
-    const { entries, problems } = inspectDisk(disk, "data");
-    expect([entries.length, problems]).toEqual([6, ["identity.json is missing"]]);
+    const { entriesBetween, problems } = inspectDisk(disk, "data");
+    expect([entriesBetween(1, Infinity).length, problems]).toEqual([
+      6,
+      ["identity.json is missing"],
+    ]);
   });
 });

@@ -18,7 +18,10 @@ export async function onRealFiles({ disk }, command) {
 /** Returns the losses that `recover` reports. */
 export async function recoverAndStart(machine, name, beforeEntry?) {
   const losses = [];
-  const options = { beforeEntry, onLoss: (loss) => losses.push(loss) };
+  const options = {
+    beforeEntry,
+    onLoss: (loss) => losses.push({ ...loss, entries: [...loss.entries] }),
+  };
   await onRealFiles(machine, (dataDir) => recover({ name, dataDir }, options));
   machine.founders = [machine.id];
   machine.start();
@@ -32,8 +35,9 @@ export function rebuild(machine) {
 }
 
 function logEndOf(machine) {
-  const { entries, snapshots, lastIndex } = inspectDisk(machine.disk, machine.id);
-  const { index, term } = entries.find((it) => it.index === lastIndex) ?? snapshots.at(-1).meta;
+  const { entriesBetween, snapshots, lastIndex } = inspectDisk(machine.disk, machine.id);
+  const [last] = entriesBetween(lastIndex, lastIndex);
+  const { index, term } = last ?? snapshots.at(-1).meta;
   return { machine, index, term };
 }
 

@@ -108,7 +108,8 @@ describe.each(rows)("%s of %s, changed %s", (id, name, when) => {
       const victim = site.machine(id);
       harm(victim, files, how);
       const readable = readableKeys(victim, keys);
-      const { entries, lastIndex } = inspectDisk(victim.disk, id);
+      const { entriesBetween, lastIndex } = inspectDisk(victim.disk, id);
+      const entries = [...entriesBetween(1, Infinity)];
       const losses = await repair(victim);
       const lost = await lostKeys(site, keys);
       const holdsOnlyCopy = site.machines.length === 1 && /segment|all snap/.test(files);

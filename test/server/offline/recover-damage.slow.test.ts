@@ -56,7 +56,8 @@ const fiveEntries = () => append([1, 0], [2, 0], [3, 0], [4, 0], [5, 0]);
 /** Recovers, and returns the reported loss, with indexes that count from `first`. */
 async function lossOf(options: RecoverOptions = {}) {
   const losses: Loss[] = [];
-  await recover({ name, dataDir }, { ...options, onLoss: (loss) => losses.push(loss) });
+  const onLoss = (loss: Loss) => losses.push({ ...loss, entries: [...loss.entries] });
+  await recover({ name, dataDir }, { ...options, onLoss });
   return losses.map(({ lastKept, reached, entries }) => ({
     kept: lastKept - first.index,
     reached: reached - first.index,

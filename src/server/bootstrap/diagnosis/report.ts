@@ -8,12 +8,18 @@ import {
   readPeers,
   recoveringAs,
 } from "../../../core/driver/identity.ts";
+import type { Entry } from "../../../core/raft/entry.ts";
 import { decodeConfiguration, memberOf } from "../../../core/raft/membership.ts";
 import type { SavedState } from "../../../core/raft/options.ts";
 import { isRecovering } from "../../../core/raft/recovering.ts";
 import type { Configuration, NodeId, Position } from "../../../core/raft/types.ts";
 import type { ReadableDisk } from "../../../core/storage/disk.ts";
 import { isMarkedBy, requireLog } from "../../../core/storage/end-marker.ts";
+import {
+  concatEntries,
+  EntryRanges,
+  type LazyEntries,
+} from "../../../core/storage/entry-ranges.ts";
 import { isOnlyVoter, type ReadStorage, readStorage } from "../../../core/storage/open.ts";
 import { salvage, type Salvaged } from "../../../core/storage/salvage.ts";
 import { DamageError } from "../../../core/storage/storage-error.ts";
@@ -41,7 +47,7 @@ export function readDirectory(disk: ReadableDisk, name: NodeId | null = null): D
       ? [null, identityDamage ?? `${IDENTITY_FILE} is missing`]
       : orDamage(() => readIntactLog(disk, identity));
   const log = newestLog(disk, identity, intact);
-  const membership = newestConfiguration(log, identity);
+  const membership = newestConfiguration(log.saved, log.stranded.readFrom(disk), identity);
   const members = membership.configuration?.members ?? [];
   // A node is never among its own peers.
   const candidates = members.filter(({ id }) => !peers?.has(id));
@@ -78,7 +84,7 @@ function readIntactLog(disk: ReadableDisk, identity: NodeIdentity): ReadStorage 
   const { id, joined, incarnation } = identity;
   if (joined) requireLog(disk, incarnation);
   const read = readStorage(disk, { id, recoveringAs: recoveringAs(identity) });
-  return { ...read, damagedSnapshots: [], stranded: [], reached: 0 };
+  return { ...read, damagedSnapshots: [], stranded: new EntryRanges(), reached: 0 };
 }
 
 function newestLog(
@@ -89,7 +95,7 @@ function newestLog(
   const epoch = epochOf(identity);
   const isFinal = (saved: SavedState, committed: number): boolean => {
     if (predatesRecover(saved, epoch)) return false;
-    const { configuration } = newestConfiguration({ saved, stranded: [] }, identity);
+    const { configuration } = newestConfiguration(saved, [], identity);
     const isAlone = configuration !== null && isOnlyVoter(configuration, identity?.id);
     return lastOf(saved).index <= committed || isAlone;
   };
@@ -124,11 +130,9 @@ function isRecoverUnfinished({ saved, reached }: Salvaged, epoch: number): boole
 
 /** Adds the unusable entries that only `other` has. */
 function withLossOf(log: Salvaged, other: Salvaged): Salvaged {
-  const last = lastOf(log.saved);
-  const lost = other.stranded.filter((entry) => isLater(entry, last));
+  const lost = other.stranded.laterThan(lastOf(log.saved));
   if (lost.length === 0) return log;
-  const unique = new Map([...log.stranded, ...lost].map((it) => [`${it.term} ${it.index}`, it]));
-  const stranded = [...unique.values()].sort((a, b) => (isLater(a, b) ? 1 : -1));
+  const stranded = log.stranded.union(lost);
   return { ...log, stranded, reached: Math.max(log.reached, other.reached) };
 }
 
@@ -144,10 +148,14 @@ export function isLater(a: Position, b: Position): boolean {
 
 /** The identity has the newest configuration until the log reaches the node's own addition. */
 function newestConfiguration(
-  { saved: { entries, snapshot }, stranded }: Pick<Salvaged, "saved" | "stranded">,
+  { entries, snapshot }: SavedState,
+  stranded: LazyEntries,
   identity: NodeIdentity | null,
 ): { readonly configuration: Configuration | null; readonly configuredAt: number } {
-  const entry = [...entries, ...stranded].findLast(({ kind }) => kind === "config");
+  let entry: Entry | undefined;
+  for (const each of concatEntries(entries, stranded)) {
+    if (each.kind === "config") entry = each;
+  }
   const logged = entry ? decodeConfiguration(entry.data) : snapshot?.configuration;
   const loggedAt = Math.max(entry?.index ?? 0, snapshot?.index ?? 0);
   const epoch = epochOf(identity);
