@@ -10,7 +10,7 @@ import { start } from "./archiving-cluster.ts";
 test("a listing that a stop has overtaken causes no further upload", async () => {
   const [listed, response] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   let delayedKey: string | null = null;
-  const { names } = FolderTarget.prototype;
+  const names = Reflect.get(FolderTarget.prototype, "names");
   const uploads = vi.spyOn(FolderTarget.prototype, "write");
   vi.spyOn(FolderTarget.prototype, "names").mockImplementation(async function (folder, after) {
     const result = await names.call(this, folder, after);

@@ -113,7 +113,7 @@ const READERS = {
 
 /** Calls `listener` before each read of a whole file. A spy would keep the results in memory. */
 function beforeReads(listener: (name: string) => void): void {
-  const { read } = ReadOnlyNodeDisk.prototype;
+  const read = Reflect.get(ReadOnlyNodeDisk.prototype, "read");
   ReadOnlyNodeDisk.prototype.read = function (name, range) {
     if (range === undefined) listener(name);
     return read.call(this, name, range);
