@@ -94,6 +94,7 @@ export class Followed<T> {
         this.#freshness.onListed(listed);
       },
       onConnect: (stream) => this.#freshness.onConnect(stream),
+      onData: () => this.#freshness.onData(),
       onDisconnect: () => this.#freshness.onDisconnect(),
     };
     try {

@@ -22,6 +22,8 @@ const SHARE_MS = 2_000;
 const CATCH_UP_MS = 12_000;
 /** The same while the copy is stale. A new stream reports its revision at once. */
 const STALE_CATCH_UP_MS = 250;
+/** A stream that has received data within this time may be in the middle of a large revision. */
+const ACTIVE_MS = 1_000;
 
 export class Freshness {
   readonly #probe: RevisionProbe;
@@ -36,6 +38,8 @@ export class Freshness {
   #reported = -1;
   #onReport: (() => void) | null = null;
   #stream: AbortController | null = null;
+  /** When the stream last received data, by `performance.now()`. */
+  #activeAt = 0;
   #confirming: AbortController | null = null;
 
   constructor(caller: Caller, range: RangeOptions, ended: AbortSignal) {
@@ -58,6 +62,11 @@ export class Freshness {
   /** Aborting `stream` must make the watch reconnect. */
   onConnect(stream: AbortController): void {
     this.#stream = stream;
+    this.onData();
+  }
+
+  onData(): void {
+    this.#activeAt = performance.now();
   }
 
   onDisconnect(): void {
@@ -105,15 +114,17 @@ export class Freshness {
     }
   }
 
-  /**
-   * A stream that is late reconnects, to the node that has served the read. It does so only once,
-   * because a large revision can take any time on a slow link.
-   */
+  /** A stream that is late and idle reconnects once, to the node that has served the read. */
   async #untilReported(revision: number, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
     if (this.#reported >= revision) return;
     const stream = this.#stream;
-    const timer = setTimeout(() => stream?.abort(), this.isStale ? STALE_CATCH_UP_MS : CATCH_UP_MS);
+    const reconnect = (): void => {
+      const leftMs = this.#activeAt + ACTIVE_MS - performance.now();
+      if (leftMs > 0) timer = setTimeout(reconnect, leftMs);
+      else stream?.abort();
+    };
+    let timer = setTimeout(reconnect, this.isStale ? STALE_CATCH_UP_MS : CATCH_UP_MS);
     const { promise, resolve } = Promise.withResolvers<unknown>();
     this.#onReport = () => {
       if (this.#reported >= revision) resolve(null);

@@ -62,6 +62,7 @@ const STATUS_UNAVAILABLE = 503;
 /** Rejects with QuorateError if the node ends the watch, or if the chunks are not events. */
 export async function* decodeBatches(
   chunks: AsyncIterable<Uint8Array>,
+  onChunk?: () => void,
 ): AsyncGenerator<Batch, void, void> {
   const decoder = new TextDecoder();
   const messages: EventSourceMessage[] = [];
@@ -74,6 +75,7 @@ export async function* decodeBatches(
   });
   let events: WatchEvent[] = [];
   for await (const chunk of chunks) {
+    onChunk?.();
     parser.feed(decoder.decode(chunk, { stream: true }));
     for (const message of messages.splice(0)) {
       const event = decodeEvent(message);

@@ -42,6 +42,7 @@ export interface WatchHooks {
   onListed(listed: Confirmation): Promise<void>;
   /** Aborting `stream` makes the watch reconnect at once, without a call of `onDisconnect`. */
   onConnect(stream: AbortController): void;
+  onData(): void;
   onDisconnect(): void;
 }
 
@@ -137,7 +138,7 @@ export async function* batchesOf(
       const stream = await caller.open(requestOf(options, position), { signal: connection.signal });
       hasStarted = true;
       needsKeys = isFromAnotherCluster(stream, position);
-      for await (const batch of decodeBatches(stream.chunks)) {
+      for await (const batch of decodeBatches(stream.chunks, () => hooks?.onData())) {
         // Leaving the loop closes the stream.
         if (needsKeys) break;
         failures = 0;

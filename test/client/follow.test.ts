@@ -124,6 +124,20 @@ test("followPrefix applies a revision as a whole, also if its stream breaks with
   expect(followed.value).toBe(map);
 });
 
+test("a revision that arrives slowly is not interrupted", async () => {
+  const cluster = new ScriptedCluster();
+  const { followed } = await track(followKey(cluster, "k"));
+  const [stream] = cluster.streams;
+  stream.stuckAt = cluster.revision;
+  clearInterval(stream.timer);
+  cluster.write({ k: "new" });
+  for (const piece of 'id: 2\nevent: put\ndata: {"key":"k","value":"new"}\n\n') {
+    stream.chunks.write(piece);
+    await pass(800);
+  }
+  expect([cluster.streams.length, followed.value]).toEqual([1, "new"]);
+});
+
 describe("isStale", () => {
   async function start() {
     const cluster = new ScriptedCluster();
@@ -147,7 +161,7 @@ describe("isStale", () => {
     expect([followed.value, followed.isStale]).toEqual(["old", true]);
     cluster.stuckAt = Number.POSITIVE_INFINITY;
     cluster.onRead.mockReset();
-    await pass(3_000);
+    await pass(4_000);
     expect([followed.value, followed.isStale]).toEqual(["new", false]);
   });
 
@@ -192,7 +206,7 @@ describe("isStale", () => {
     cluster.streams[0].chunks.end();
     await pass(300);
     cluster.write({ other: "1" });
-    await pass(700);
+    await pass(1_000);
     expect(followed.isStale).toBe(false);
   });
 
