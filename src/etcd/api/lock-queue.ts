@@ -13,7 +13,7 @@ import { asServiceError } from "../../net/request/errors.ts";
 import type { Backend } from "./backend.ts";
 import type { CallContext } from "./exchange.ts";
 import { readCallOf } from "./kv.ts";
-import { leaveQueue, type QueueEntry, queuePrefix, reclaim } from "./queue-entry.ts";
+import { claim, leaveQueue, type QueueEntry, queuePrefix } from "./queue-entry.ts";
 import { Code, RpcError } from "../../net/grpc/status.ts";
 import { etcdError } from "./errors.ts";
 import { waitForFirstSlice } from "../../net/request/slices.ts";
@@ -66,9 +66,10 @@ async function untilOldest(
       if (problem !== null) throw problem as RpcError;
       if (!service.locks.queues.has(key)) throw etcdError("leaseNotFound");
       if (oldest === null || oldest.createRevision >= createRevision) {
+        if (oldest?.modRevision === modRevision) return;
         // Another call with this lease has put the key, and may have failed since.
-        if (oldest?.modRevision !== modRevision) await reclaim(place, context.call);
-        return;
+        if ((await claim(place, "keep", context.call)) !== null) return;
+        throw etcdError("leaseNotFound");
       }
       // The watch ends the wait if the client loses permission or this node falls behind.
       const selection = { key, kinds: REMOVAL_EVENTS, withPrevious: false };

@@ -5,14 +5,20 @@
  * is cut off or behind, that delete can come after a retry with the same lease has got the lock
  * elsewhere. So each call puts the key, and the delete requires the mod revision of its own put.
  */
+import type { PlainCommand } from "../../core/kv/commands/command.ts";
+import type { Compare } from "../../core/kv/commands/compare.ts";
 import type { Operation, ValueChoice } from "../../core/kv/commands/operation.ts";
 import { type Key, keyFromBytes } from "../../core/kv/mvcc/key.ts";
-import type { LeaseId } from "../../core/kv/mvcc/version.ts";
-import { assert, must } from "../../lib/assert.ts";
+import type { KeyValue, LeaseId } from "../../core/kv/mvcc/version.ts";
+import { must } from "../../lib/assert.ts";
 import { type Call, callWithTimeout } from "../../net/request/call.ts";
 import { asServiceError, ServiceError } from "../../net/request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
-import { deleteLockKey, keyCompare } from "../../service/locks/layout.ts";
+import {
+  compareSameCreateRevision,
+  deleteLockKey,
+  keyCompare,
+} from "../../service/locks/layout.ts";
 import type { Backend } from "./backend.ts";
 import { etcdError } from "./errors.ts";
 import { randomLeaseId } from "./lease.ts";
@@ -59,38 +65,54 @@ export async function joinQueue(
   // The put would time out here, and still be applied.
   if (service.lag.isBehindLeader) throw etcdError("noLeader");
   const lease = given === 0n ? await grant(service, call) : toStoreLeaseId(given);
-  const prefix = queuePrefix(name);
-  const key = `${prefix}${lease.toString(16)}` as Key;
-  const put = { key, value: value ?? NO_VALUE, lease: { kind: "lease", id: lease } } as const;
-  const { txn, revision: modRevision } = await service.write(
-    {
-      type: "txn",
-      compares: [keyCompare(key, "createRevision", 0)],
-      success: [{ type: "put", ...put, returnPrevious: false }],
-      failure: [putAgain(key, value ?? "keep")],
-    },
-    call,
-  );
-  const result = txn?.results[0];
-  assert(result?.type === "put", "the transaction has no result");
-  const { createRevision } = result.current;
-  const isNew = createRevision === modRevision;
-  const isUnused = isNew || (service.locks.queues.at(prefix)?.oldest?.key ?? key) !== key;
+  const key = `${queuePrefix(name)}${lease.toString(16)}` as Key;
   const actor = { author: call.author, client: call.client };
-  return { name, key, lease, createRevision, modRevision, isUnused, service, actor };
+  const entry = { name, key, lease, service, actor };
+  const put = { key, value: value ?? NO_VALUE, lease: { kind: "lease", id: lease } } as const;
+  const create: PlainCommand = {
+    type: "txn",
+    compares: [keyCompare(key, "createRevision", 0)],
+    success: [{ type: "put", ...put, returnPrevious: false }],
+    failure: [{ type: "get", key, limit: 1, keysOnly: true, countOnly: false }],
+  };
+  for (;;) {
+    const { txn, revision } = await service.write(create, call);
+    const [result] = must(txn, "the transaction has no result").results;
+    if (result?.type !== "get")
+      return { ...entry, createRevision: revision, modRevision: revision, isUnused: true };
+    // This put is separate, so that a retry which times out on a slow node prevents no delete.
+    const { createRevision } = must(result.items[0], "the key is missing");
+    const modRevision = await claim({ ...entry, createRevision }, value ?? "keep", call);
+    if (modRevision === null) continue;
+    const isUnused = keyAheadOf(entry) !== null;
+    return { ...entry, createRevision, modRevision, isUnused };
+  }
+}
+
+/** The first key of the queue on this node, or null unless that is known to be another key. */
+function keyAheadOf({
+  service,
+  name,
+  key,
+}: Pick<QueueEntry, "service" | "name" | "key">): KeyValue | null {
+  const oldest = service.locks.queues.at(queuePrefix(name))?.oldest ?? null;
+  return oldest?.key === key ? null : oldest;
 }
 
 export function putAgain(key: Key, value: ValueChoice): Operation {
   return { type: "put", key, value, lease: { kind: "keep" }, returnPrevious: false };
 }
 
-/** Puts the key again, so that no other call can delete it. Rejects if it is already deleted. */
-export async function reclaim(entry: QueueEntry, call: Call): Promise<void> {
-  const { service, key, createRevision } = entry;
+/** Protects the key from other calls' deletes. Returns the revision, or null if it is gone. */
+export async function claim(
+  { service, key, createRevision }: Pick<QueueEntry, "service" | "key" | "createRevision">,
+  value: ValueChoice,
+  call: Call,
+): Promise<number | null> {
   const compares = [keyCompare(key, "createRevision", createRevision)];
-  const success = [putAgain(key, "keep")];
-  const { txn } = await service.write({ type: "txn", compares, success, failure: [] }, call);
-  if (txn?.succeeded !== true) throw etcdError("leaseNotFound");
+  const success = [putAgain(key, value)];
+  const done = await service.write({ type: "txn", compares, success, failure: [] }, call);
+  return done.txn?.succeeded === true ? done.revision : null;
 }
 
 /** Deletes the key of a failed call: at once if possible, and otherwise in the background. */
@@ -103,14 +125,14 @@ export async function leaveQueue(backend: Backend, entry: QueueEntry): Promise<v
 }
 
 async function keepDeleting({ gate }: Backend, entry: QueueEntry): Promise<void> {
-  const { service, key } = entry;
+  const { service, key, modRevision } = entry;
   let delayMs = RETRY_MS;
-  while (gate.service === service && service.locks.queues.has(key)) {
-    const { allFenceLocks, leadership } = service;
-    // A member of an older release does not put the key for a retry, so the key must stay.
-    if (allFenceLocks === false) return;
-    if (allFenceLocks === true && leadership.leader !== null) {
-      if (await tryDelete(entry)) return;
+  // A member of an older release does not put the key for a retry, so the key must stay.
+  while (gate.service === service && service.allFenceLocks !== false) {
+    if (service.locks.queues.modRevisionOf(key) !== modRevision) return;
+    if (service.leadership.leader !== null) {
+      if (service.allFenceLocks === null) await tryDeleteIfWaiting(entry);
+      else if (await tryDelete(entry)) return;
       // A node that is behind does not see the result, although each attempt is committed.
       delayMs = Math.min(2 * delayMs, service.timeouts.silenceMs);
     }
@@ -118,9 +140,16 @@ async function keepDeleting({ gate }: Backend, entry: QueueEntry): Promise<void>
   }
 }
 
+/** This cannot release a lock, so it is safe beside a member whose release is unknown. */
+async function tryDeleteIfWaiting(entry: QueueEntry): Promise<void> {
+  const ahead = keyAheadOf(entry);
+  if (ahead !== null) await tryDelete(entry, compareSameCreateRevision(ahead));
+}
+
 /** Resolves to false if another attempt is needed. */
-async function tryDelete({ service, key, modRevision, actor }: QueueEntry): Promise<boolean> {
-  const compares = [keyCompare(key, "modRevision", modRevision)];
+async function tryDelete(entry: QueueEntry, ...conditions: Compare[]): Promise<boolean> {
+  const { service, key, modRevision, actor } = entry;
+  const compares = [keyCompare(key, "modRevision", modRevision), ...conditions];
   const call = {
     ...callWithTimeout(service.timeouts.requestMs, service.scheduler.clock),
     ...actor,
