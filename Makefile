@@ -142,8 +142,9 @@ sim-liveness: $(stamp) ## Simulate a healthy majority beside lasting faults: mak
 	@node_modules/.bin/node test/verify/sim/main.ts --base liveness- --seeds $(or $(SEEDS),2000) \
 		--from $(or $(FROM),1) --jobs $(or $(JOBS),1)
 
-sim-archive: $(stamp) ## Simulate backups and the log archive: make sim-archive SEEDS=500
-	@node_modules/.bin/node test/verify/sim/archive-main.ts --seeds $(or $(SEEDS),500) --from $(or $(FROM),1)
+sim-archive: $(stamp) ## Simulate backups and the log archive: make sim-archive SEEDS=500 JOBS=2
+	@node_modules/.bin/node test/verify/sim/archive-main.ts --seeds $(or $(SEEDS),500) \
+		--from $(or $(FROM),1) --jobs $(or $(JOBS),1)
 
 fuzz: $(stamp) ## Fuzz all decoders: make fuzz SECONDS=60
 	@node_modules/.bin/node test/verify/fuzz/main.ts --seconds $(or $(SECONDS),60) --seed $(or $(SEED),1) $(if $(ONLY),--target "$(ONLY)")

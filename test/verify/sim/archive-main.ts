@@ -1,21 +1,52 @@
-/** Simulates the log archive: `make sim-archive SEEDS=500`, or one seed with `FROM=17 SEEDS=1`. */
+/**
+ * Simulates the log archive, and lists the seeds that fail: `make sim-archive SEEDS=500 JOBS=2`.
+ * A single seed, as with `FROM=17 SEEDS=1`, also prints what led to its failure.
+ */
+import { on } from "node:events";
 import { parseArgs } from "node:util";
-import { ArchiveRun } from "./archive-run.ts";
+import { Worker } from "node:worker_threads";
+import type { SeedReport } from "./archive-thread.ts";
 
 const { values } = parseArgs({
-  options: { seeds: { type: "string", default: "500" }, from: { type: "string", default: "1" } },
+  options: {
+    seeds: { type: "string", default: "500" },
+    from: { type: "string", default: "1" },
+    jobs: { type: "string", default: "1" },
+  },
 });
+const seeds = Array.from({ length: Number(values.seeds) }, (_, at) => Number(values.from) + at);
 const totals = { seeds: 0, exact: 0, refused: 0, restores: 0, rollbacks: 0, stops: 0, forks: 0 };
-for (; totals.seeds < Number(values.seeds); totals.seeds++) {
-  const seed = String(Number(values.from) + totals.seeds);
-  let run = new ArchiveRun(seed);
-  try {
-    await run.runBursts();
-    run = new ArchiveRun(seed);
-    for (const [name, count] of Object.entries(await run.run())) totals[name] += count;
-  } catch (error) {
-    console.log(`${run.lines.join("\n")}\n\nseed ${seed} failed`, error);
-    process.exit(1);
+const failed: number[] = [];
+
+function record({ seed, counts, failures }: SeedReport): void {
+  totals.seeds++;
+  for (const [name, count] of Object.entries(counts)) totals[name] += count;
+  if (failures.length > 0) failed.push(seed);
+  for (const { error, lines } of failures) {
+    if (seeds.length === 1) console.log(`${lines.join("\n")}\n\n${error.stack}`);
+    console.log(`seed ${seed} failed: ${error.message}`);
   }
 }
-console.log(JSON.stringify(totals));
+
+/** An exception in a node's background work ends the thread, so a new one runs the other seeds. */
+async function runShare(remaining: number[]): Promise<void> {
+  while (remaining.length > 0) {
+    const worker = new Worker(new URL("./archive-thread.ts", import.meta.url), {
+      workerData: remaining,
+    });
+    try {
+      for await (const [report] of on(worker, "message", { close: ["exit"] })) {
+        remaining.shift();
+        record(report);
+      }
+      if (remaining.length > 0) throw new Error("the run has stalled");
+    } catch (error) {
+      record({ seed: remaining.shift(), counts: {}, failures: [{ error, lines: [] }] });
+    }
+  }
+}
+
+const shares = Map.groupBy(seeds, (seed) => seed % Number(values.jobs));
+await Promise.all([...shares.values()].map(runShare));
+console.log(JSON.stringify({ ...totals, failed: failed.sort((one, other) => one - other) }));
+if (failed.length > 0) process.exitCode = 1;

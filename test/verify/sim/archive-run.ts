@@ -5,35 +5,20 @@
  * restorable in bounded time. Then the cluster is lost several times: see archive-disasters.ts.
  * A separate run checks that bursts leave no gap while the location works.
  */
-import { setImmediate as othersHaveRun } from "node:timers/promises";
-import { backupRankOf, surveyMsOf, tickMsOf } from "../../../src/backup/archive-steps.ts";
-import { Archiver } from "../../../src/backup/archiver.ts";
+import { surveyMsOf } from "../../../src/backup/archive-steps.ts";
 import { listTimelines } from "../../../src/backup/timelines.ts";
 import { replay } from "../../../src/backup/replay-line.ts";
-import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
-import { NO_QUOTA } from "../../../src/core/kv/state.ts";
 import { assert } from "../../../src/lib/assert.ts";
 import { OperatorError } from "../../../src/lib/operator-error.ts";
-import { put } from "../../core/kv/fixtures.ts";
-import { Prng } from "../../support/prng.ts";
-import { Disasters, type Era, START, TOLERANCE_MS, valueOf } from "./archive-disasters.ts";
+import { ArchiveCluster } from "./archive-cluster.ts";
+import { Disasters, START, TOLERANCE_MS, valueOf } from "./archive-disasters.ts";
 import { heldBy } from "./archive-oracle.ts";
-import { SimLocation } from "./backup-location.ts";
-import { EventQueue } from "./events.ts";
-import { SimNetwork } from "./network.ts";
-import { drawOptions, ELECTION_MS } from "./options.ts";
-import { RareStateCounter } from "./rare-state-counter.ts";
-import { linksWhere } from "./schedule.ts";
-import { leaderOf, SimNode, type SimProcess } from "./sim-node.ts";
-import { SimServices } from "./sim-service.ts";
 
-const IDS = ["n1", "n2", "n3"];
 const FAULTS_MS = 10_000;
 /** The time for a repair, besides the interval between surveys. */
 const REPAIR_MS = 30_000;
 const FAULTS = ["crash", "crash", "partition", "clock", "clock", "target", "file", "diverge"];
 const BURST_FAULTS = ["none", "crash", "partition", "outage"];
-const TARGET_FAULTS = ["down", "down", "unconfirmed", "slow", "late", "clogged", "hanging"];
 
 /** How many requests gave a state or were refused, and how the cluster came back. */
 export interface ArchiveResult {
@@ -45,19 +30,7 @@ export interface ArchiveResult {
   forks: number;
 }
 
-export class ArchiveRun {
-  /** What has happened, for the report of a failure. */
-  readonly lines: string[] = [];
-  readonly #events = new EventQueue();
-  readonly #random: Prng;
-  readonly #settings;
-  readonly #network: SimNetwork;
-  readonly #services: SimServices;
-  readonly #location: SimLocation;
-  readonly #nodes: readonly SimNode[];
-  readonly #archivers = new Map<string, Archiver>();
-  readonly #clockErrors = new Map<string, number>();
-  readonly #eras: Era[] = [{ cluster: "abcd", origin: null, startedAt: 0, truth: new Map() }];
+export class ArchiveRun extends ArchiveCluster {
   readonly #result: ArchiveResult = {
     exact: 0,
     refused: 0,
@@ -66,307 +39,147 @@ export class ArchiveRun {
     stops: 0,
     forks: 0,
   };
-  #diverged: SimNode | null = null;
-  #mayDiverge: boolean;
   #isWriting = true;
-
-  constructor(seed: string) {
-    const random = new Prng(`${seed}/archive`);
-    this.#random = random;
-    this.#settings = {
-      backupMs: random.pick([3_000, 3_600_000]),
-      partMs: 200,
-      keep: random.pick([2, 10]),
-      queueBytesMax: random.pick([8_000, 1_000_000]),
-    };
-    const calm = { nodes: 3, lossPercent: 0, repeatPercent: 0, delayMaxMs: 5, slowDiskPercent: 0 };
-    const roomy = { diskMaxMs: 3, linkMessagesMax: 1_000, windowMessages: 100 };
-    const batches = { appendEntriesMax: 100, appendBytesMax: 10_000, snapshotChunkBytes: 10_000 };
-    // A diverged leader would spread its state with a snapshot, and then outvote the correct node.
-    this.#mayDiverge = random.chance(50);
-    const snapshotEntries = this.#mayDiverge ? 10_000 : random.pick([10, 50]);
-    const options = { ...drawOptions(random), ...calm, ...roomy, ...batches, snapshotEntries };
-    const [events, sometimes] = [this.#events, new RareStateCounter()];
-    const network = new SimNetwork(events, new Prng(`${seed}/network`), { options, sometimes });
-    const wallClock = (node: SimNode) => this.#wallClockOf(node);
-    this.#network = network;
-    this.#location = new SimLocation(events, new Prng(`${seed}/location`));
-    const capacity = () => NO_QUOTA;
-    this.#services = new SimServices({
-      events,
-      network,
-      electionMs: ELECTION_MS,
-      capacity,
-      wallClock,
-    });
-    this.#nodes = IDS.map((id) => {
-      return new SimNode({
-        id,
-        ids: IDS,
-        seed,
-        options,
-        events,
-        network,
-        wallClock,
-        isArchived: true,
-        onEvent: () => {},
-        onStart: (node, life) => this.#start(node, life),
-        onChange: (node, now) => this.#services.changed(node, now),
-        trace: (line) => line.includes("snapshot") || this.#trace(line),
-      });
-    });
-  }
 
   /** Rejects if a property is violated. */
   async run(): Promise<ArchiveResult> {
-    for (const node of this.#nodes) node.start();
+    for (const node of this.nodes) node.start();
     this.#writeRepeatedly();
     // A clock that is behind from the very start cannot be told from an outage.
-    await this.#runFor(2_000);
-    while (this.#events.now < FAULTS_MS) {
-      this.#inject(this.#random.pick(FAULTS));
-      await this.#runFor(this.#random.between(50, 900));
-      const revision = this.#random.between(2, this.#truth.size + 1);
-      await this.#checkRestore(this.#random.chance(50) ? "latest" : { revision });
+    await this.runFor(2_000);
+    while (this.events.now < FAULTS_MS) {
+      this.inject(this.random.pick(FAULTS));
+      await this.runFor(this.random.between(50, 900));
+      const revision = this.random.between(2, this.truth.size + 1);
+      await this.#checkRestore(this.random.chance(50) ? "latest" : { revision });
     }
     await this.#endFaults();
-    const files = [...this.#location.files.keys()];
+    const files = [...this.location.files.keys()];
     await this.#awaitRestorable();
     for (let left = 15; left > 0; left--)
-      await this.#checkRestore({ at: new Date(START + this.#random.below(FAULTS_MS + 4_000)) });
+      await this.#checkRestore({ at: new Date(START + this.random.below(FAULTS_MS + 4_000)) });
     await this.#checkLaterTimes();
-    const { backupMs, keep } = this.#settings;
+    const { backupMs, keep } = this.settings;
     if (keep * backupMs < FAULTS_MS) await this.#checkPruned(files);
     await new Disasters({
-      eras: this.#eras,
-      nodes: this.#nodes,
-      location: this.#location,
-      events: this.#events,
-      random: this.#random,
+      eras: this.eras,
+      nodes: this.nodes,
+      location: this.location,
+      events: this.events,
+      random: this.random,
       result: this.#result,
-      archivers: this.#archivers,
+      archivers: this.archivers,
       lines: this.lines,
-      inject: (fault) => this.#inject(fault),
+      inject: (fault) => this.inject(fault),
       run: async (ms, isWriting) => {
         this.#isWriting = isWriting;
-        await this.#runFor(ms);
+        await this.runFor(ms);
         this.#isWriting = false;
       },
       awaitHealthy: () => this.#awaitHealthy(async () => true),
-      trace: (line) => this.#trace(line),
+      trace: (line) => this.trace(line),
     }).run();
     return this.#result;
   }
 
   /** Writes many times what a queue holds. Rejects unless the archive gets every revision. */
   async runBursts(): Promise<void> {
-    const random = this.#random;
+    const random = this.random;
     const queueBytesMax = random.pick([300, 2_000, 8_000]);
-    Object.assign(this.#settings, { backupMs: 3_600_000, queueBytesMax });
-    for (const node of this.#nodes) node.start();
+    Object.assign(this.settings, { backupMs: 3_600_000, queueBytesMax });
+    for (const node of this.nodes) node.start();
     await this.#awaitRestorable();
     for (let bursts = 3; bursts > 0; bursts--) {
       const faultAt = random.below(10);
       for (let step = 0; step < 10; step++) {
-        if (step === faultAt) this.#inject(random.pick(BURST_FAULTS));
-        for (let left = random.between(1, 30); left > 0; left--) this.#write();
-        await this.#runFor(random.between(1, 30));
+        if (step === faultAt) this.inject(random.pick(BURST_FAULTS));
+        for (let left = random.between(1, 30); left > 0; left--) this.write();
+        await this.runFor(random.between(1, 30));
       }
-      await this.#runFor(3_000);
+      await this.runFor(3_000);
       await this.#awaitRestorable();
     }
-    const [{ to }] = await heldBy(this.#location, 0);
-    assert(to === this.#truth.size + 1, `a burst has left a gap after revision ${to}`);
+    const [{ to }] = await heldBy(this.location, 0);
+    assert(to === this.truth.size + 1, `a burst has left a gap after revision ${to}`);
     for (let left = 5; left > 0; left--)
       await this.#checkRestore({ revision: random.between(1, to) });
   }
 
-  get #truth(): Era["truth"] {
-    return this.#eras.at(-1).truth;
-  }
-
-  #start(node: SimNode, life: SimProcess): void {
-    const { store } = life;
-    this.#services.start(node, life);
-    const service = this.#services.serviceOf(node);
-    const { consistencyCheck: check } = service;
-    const clock = this.#services.clockOf(node);
-    store.listen((change) => {
-      if (change !== "applied" || node === this.#diverged || this.#truth.has(store.revision))
-        return;
-      const sentAt = valueOf(store);
-      this.#truth.set(store.revision, {
-        digest: store.digest,
-        commands: store.commands,
-        sentAt,
-        appliedAt: this.#events.now,
-      });
-    });
-    check.onCorruption(() => {
-      assert(node === this.#diverged, "a correct state was reported as corrupt");
-      this.#trace(`${node.id} is quarantined`);
-      life.node.retire();
-    });
-    let isTicking = false;
-    const tickNow = () => {
-      if (isTicking) return;
-      isTicking = true;
-      void archiver.tick().then(() => (isTicking = false));
-    };
-    const log = (line: string) => this.#trace(`${node.id}: ${line}`);
-    const running = () => this.#nodes.filter(({ isUp }) => isUp).map(({ id }) => id);
-    const archiver = new Archiver({
-      source: {
-        core: life.raft.core,
-        node: life.node,
-        store,
-        disk: node.disk,
-        wal: life.wal,
-        mayPeerContinue: async (index) =>
-          running().some((id) => (this.#archivers.get(id).continuesFrom ?? Infinity) <= index),
-        backups: service.backups,
-        rank: () => backupRankOf(node.id, life.node.status().leader, running()),
-        voters: () => IDS.length,
-        clusterId: () => this.#eras.at(-1).cluster,
-        // With --restore-from, only the first member knows it.
-        origin: () => (node.id === IDS[0] ? this.#eras.at(-1).origin : null),
-        isQuarantined: () => check.isCorrupt,
-        peerMs: service.timeouts.peerMs,
-        isConfirmed: (commands) => (check.agreed ?? 0) >= commands,
-        divergences: () => check.divergences,
-      },
-      target: this.#location.targetOf(node.id, clock),
-      settings: this.#settings,
-      wallClock: () => this.#wallClockOf(node),
-      log: { info: log, warn: log },
-      clock,
-      pause: () => new Promise((resolve) => clock.defer(resolve)),
-      tickNow,
-      signal: new AbortController().signal,
-    });
-    this.#archivers.set(node.id, archiver);
-    archiver.follow();
-    const again = () => clock.after(tickMsOf(this.#settings), () => (tickNow(), again()));
-    again();
-  }
-
-  #wallClockOf({ id }: SimNode): number {
-    return START + this.#events.now + (this.#clockErrors.get(id) ?? 0);
-  }
-
   #writeRepeatedly(): void {
-    if (this.#isWriting) this.#write();
-    const pauseMs = this.#random.chance(3) ? 1_500 : this.#random.between(1, 120);
-    this.#events.after(pauseMs, () => this.#writeRepeatedly());
-  }
-
-  #write(): void {
-    const command = encodeCommand(put("now", String(this.#events.now)));
-    leaderOf(this.#nodes)?.life.node.submit([command], () => {});
-  }
-
-  #inject(fault: string): void {
-    const random = this.#random;
-    const node = (random.chance(40) && leaderOf(this.#nodes)) || random.pick(this.#nodes);
-    const later = (run: () => void) => this.#events.after(random.between(200, 3_000), run);
-    this.#trace(`${fault} at ${node.id}`);
-    if (fault === "crash" && node.isRunning) {
-      node.stop(random.pick(["kill", "power"]));
-      const { era } = this.#location;
-      later(() => node.isRunning || era !== this.#location.era || node.start());
-    } else if (fault === "outage") {
-      for (const each of this.#nodes) each.stop(random.pick(["kill", "power"]));
-      for (const each of this.#nodes) later(() => each.start());
-    } else if (fault === "partition") {
-      const at = IDS.indexOf(node.id);
-      this.#network.partition(linksWhere(IDS.length, (from, to) => from === at || to === at));
-      later(() => this.#network.heal());
-    } else if (fault === "clock") {
-      this.#clockErrors.set(node.id, random.pick([1, -1]) * random.between(600_000, 86_400_000));
-      later(() => this.#clockErrors.delete(node.id));
-    } else if (fault === "target") {
-      const kind = random.pick(TARGET_FAULTS);
-      for (const id of random.chance(50) ? IDS : [node.id]) this.#location.faults.set(id, kind);
-      later(() => this.#location.faults.clear());
-    } else if (fault === "file") {
-      this.#trace(this.#location.damage());
-    } else if (fault === "diverge" && node.isUp && this.#mayDiverge) {
-      [this.#diverged, this.#mayDiverge] = [node, false];
-      this.#eras.at(-1).hasDiverged = true;
-      const { store } = node.life;
-      store.apply(encodeCommand(put("stray", "bit")), store.clusterTime);
-    }
+    if (this.#isWriting) this.write();
+    const pauseMs = this.random.chance(3) ? 1_500 : this.random.between(1, 120);
+    this.events.after(pauseMs, () => this.#writeRepeatedly());
   }
 
   /** Lets the last faults end, and rebuilds the diverged node, as an operator would. */
   async #endFaults(): Promise<void> {
-    await this.#runFor(4_000);
+    await this.runFor(4_000);
     this.#isWriting = false;
-    const node = this.#diverged;
+    const node = this.diverged;
     if (node === null) return;
-    await this.#runFor(3_000);
+    await this.runFor(3_000);
     node.stop("kill");
     node.lose("disk");
-    this.#diverged = null;
+    this.diverged = null;
     node.start();
   }
 
   #awaitRestorable(): Promise<void> {
     return this.#awaitHealthy(
-      async () => (await this.#checkRestore("latest")) === this.#truth.size + 1,
+      async () => (await this.#checkRestore("latest")) === this.truth.size + 1,
     );
   }
 
   async #awaitHealthy(isConfirmed: () => Promise<boolean>): Promise<void> {
-    const deadline = this.#events.now + surveyMsOf(this.#settings) + REPAIR_MS;
+    const deadline = this.events.now + surveyMsOf(this.settings) + REPAIR_MS;
     for (;;) {
-      await this.#runFor(2_000);
-      const isHealthy = [...this.#archivers.values()].every(({ lagMs }) => lagMs === 0);
+      await this.runFor(2_000);
+      const isHealthy = [...this.archivers.values()].every(({ lagMs }) => lagMs === 0);
       if (isHealthy && (await isConfirmed())) return;
-      assert(this.#events.now < deadline, "the latest state has not become restorable");
+      assert(this.events.now < deadline, "the latest state has not become restorable");
     }
   }
 
   /** Once all clocks are right, no time may be refused. */
   async #checkLaterTimes(): Promise<void> {
-    const at = new Date(START + this.#events.now + 100);
+    const at = new Date(START + this.events.now + 100);
     // A short retention could prune that time before it is checked.
-    const { keep } = this.#settings;
-    this.#settings.keep = 100;
+    const { keep } = this.settings;
+    this.settings.keep = 100;
     for (let left = 3; left > 0; left--) {
-      this.#write();
-      await this.#runFor(200);
+      this.write();
+      await this.runFor(200);
     }
     await this.#awaitRestorable();
     assert((await this.#checkRestore({ at })) !== null, "a time after the faults is refused");
-    this.#settings.keep = keep;
+    this.settings.keep = keep;
   }
 
   async #checkPruned(files: readonly string[]): Promise<void> {
-    const { backupMs, keep } = this.#settings;
-    await this.#runFor((keep + 3) * backupMs);
+    const { backupMs, keep } = this.settings;
+    await this.runFor((keep + 3) * backupMs);
     // A backup that has lost its label may be the newest one until its date has passed.
-    const location = (await listTimelines(this.#location.reader)).at(-1);
-    const now = START + this.#events.now;
+    const location = (await listTimelines(this.location.reader)).at(-1);
+    const now = START + this.events.now;
     const unplaced = location?.backups.filter(({ label, at }) => label === null && at > now) ?? [];
     const left = files
-      .filter((name) => /\.(backup|log)$/.test(name) && this.#location.files.has(name))
+      .filter((name) => /\.(backup|log)$/.test(name) && this.location.files.has(name))
       .filter((name) => !unplaced.some((backup) => backup.name === name));
     assert(left.length === 0, () => `old files are not pruned: ${left.join(", ")}`);
-    assert((await this.#checkRestore("latest")) === this.#truth.size + 1, "too much is pruned");
+    assert((await this.#checkRestore("latest")) === this.truth.size + 1, "too much is pruned");
   }
 
   /** Returns the restored revision, or null after a refusal. */
   async #checkRestore(to): Promise<number | null> {
-    const held = this.#eras[0].hasDiverged ? [] : await heldBy(this.#location, 0);
+    const held = this.eras[0].hasDiverged ? [] : await heldBy(this.location, 0);
     const holder = held.findLast((each) => each.from <= to.revision && to.revision <= each.to);
     // A generation whose start is lost counts as another timeline, so the operator names a backup.
-    const all = await listTimelines(this.#location.reader);
+    const all = await listTimelines(this.location.reader);
     const location =
       all.find(({ backups }) => backups.some(({ name }) => name === holder?.name)) ?? all.at(-1);
     const replayed = await (location && replay(location, to, {}))?.catch((error: unknown) => {
       if (!(error instanceof OperatorError)) throw error;
-      this.#trace(`restore to ${JSON.stringify(to)}: ${error.message}`);
+      this.trace(`restore to ${JSON.stringify(to)}: ${error.message}`);
     });
     if (!replayed) {
       const isHeld = to === "latest" ? held.at(-1)?.isBeforeHole === false : holder !== undefined;
@@ -375,7 +188,7 @@ export class ArchiveRun {
       return null;
     }
     const { revision, liveKeys, digest, commands } = replayed.store;
-    const [own, next] = [this.#truth.get(revision), this.#truth.get(revision + 1)];
+    const [own, next] = [this.truth.get(revision), this.truth.get(revision + 1)];
     const what = `a restore to ${JSON.stringify(to)} has revision ${revision}`;
     const value = valueOf(replayed.store);
     const isTrue = revision === 1 ? liveKeys === 0 : liveKeys === 1 && value === own?.sentAt;
@@ -393,18 +206,5 @@ export class ArchiveRun {
     }
     this.#result.exact++;
     return replayed.earlyEnd === null ? revision : null;
-  }
-
-  async #runFor(ms: number): Promise<void> {
-    for (const end = this.#events.now + ms; this.#events.now < end; ) {
-      this.#events.step();
-      if (!this.#services.hasSettled) continue;
-      this.#services.hasSettled = false;
-      await othersHaveRun();
-    }
-  }
-
-  #trace(line: string): void {
-    this.lines.push(`${this.#events.now} ${line}`);
   }
 }

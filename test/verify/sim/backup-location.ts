@@ -8,9 +8,14 @@ import type { EventQueue } from "./events.ts";
 
 /**
  * An `unconfirmed` write takes effect, but its response is lost. While the location is `clogged`,
- * it responds at once, except to the uploads of parts and backups.
+ * it responds at once, except to the uploads of parts and backups. A `full` location refuses those
+ * uploads after it has received them, and a `stuck` one never responds to them.
  */
-export type TargetFault = "down" | "unconfirmed" | "slow" | "late" | "clogged" | "hanging";
+export type TargetFault =
+  "down" | "unconfirmed" | "slow" | "late" | "clogged" | "hanging" | "full" | "stuck";
+
+/** Concurrent uploads take turns on the link, in packets of this size. */
+const PACKET_BYTES = 1_000;
 
 interface File {
   readonly bytes: Buffer;
@@ -26,6 +31,11 @@ export class SimLocation {
   era = 0;
   /** The fault that each node's calls meet. */
   readonly faults = new Map<string, TargetFault>();
+  /** The bandwidth for uploads, which all nodes share. */
+  bytesPerMs = Number.POSITIVE_INFINITY;
+  /** What the nodes have sent, whether or not it was stored. */
+  uploadedBytes = 0;
+  #linkFreeAt = 0;
   readonly #events: EventQueue;
   readonly #random: Prng;
 
@@ -59,7 +69,11 @@ export class SimLocation {
 
   /** The target of one process. Its calls never return once that process has exited. */
   targetOf(id: string, clock: Clock): BackupTarget {
-    return this.#target(id, async (uploaded = "") => {
+    return this.#target(id, async (uploaded = "", bytes = 0) => {
+      const fault = bytes > 0 ? this.faults.get(id) : undefined;
+      if (fault === "stuck") await new Promise(() => {});
+      if (fault !== "down") await this.#transfer(bytes, clock);
+      if (fault === "full") throw new Error("the target is full");
       const cloggedMs = uploaded.endsWith(".backup")
         ? 8_000
         : uploaded.endsWith(".log")
@@ -77,7 +91,21 @@ export class SimLocation {
     return this.#target("", async () => {});
   }
 
-  #target(id: string, roundTrip: (uploaded?: string) => Promise<void>): BackupTarget {
+  async #transfer(bytes: number, clock: Clock): Promise<void> {
+    for (let left = bytes; left > 0; left -= PACKET_BYTES) {
+      const packetBytes = Math.min(left, PACKET_BYTES);
+      const { now } = this.#events;
+      this.uploadedBytes += packetBytes;
+      this.#linkFreeAt = Math.max(this.#linkFreeAt, now) + packetBytes / this.bytesPerMs;
+      const waitMs = Math.floor(this.#linkFreeAt - now);
+      if (waitMs > 0) await new Promise<void>((resolve) => clock.after(waitMs, resolve));
+    }
+  }
+
+  #target(
+    id: string,
+    roundTrip: (uploaded?: string, bytes?: number) => Promise<void>,
+  ): BackupTarget {
     const sizes = async (prefix: string, after: string) => {
       await roundTrip();
       const listed = [...this.files].flatMap(([path, { bytes, listedFrom }]) => {
@@ -103,7 +131,7 @@ export class SimLocation {
       },
       write: async (name, source, signal) => {
         const bytes = await buffer(source);
-        await roundTrip(name);
+        await roundTrip(name, bytes.length);
         signal.throwIfAborted();
         const delayMs = this.faults.get(id) === "late" ? this.#random.below(1_500) : 0;
         this.files.set(name, {

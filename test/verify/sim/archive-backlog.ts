@@ -1,0 +1,147 @@
+/**
+ * Lets the archive fall behind, and then catch up over a link of limited bandwidth while the writes
+ * continue. It checks the guarantee in docs/DESIGN-NOTES.md#the-log-archive.
+ */
+import { replay } from "../../../src/backup/replay-line.ts";
+import { listTimelines } from "../../../src/backup/timelines.ts";
+import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
+import { assert } from "../../../src/lib/assert.ts";
+import { put } from "../../core/kv/fixtures.ts";
+import { ArchiveCluster } from "./archive-cluster.ts";
+import { valueOf } from "./archive-disasters.ts";
+import { heldBy } from "./archive-oracle.ts";
+import { leaderOf } from "./sim-node.ts";
+
+const WRITE_BYTES = 1_000;
+const WRITES_PER_INTERVAL = 4;
+/** The write rate, with the overhead of log entries. */
+export const WRITE_BYTES_PER_MS = 22;
+/** The time of a small backup, which is mostly the wait for the consistency check. */
+const BACKUP_MS = 1_500;
+const FEW_INTERVALS = 10;
+/** A fault lasts for up to three seconds, and may be followed by an election. */
+const FAULT_MS = 4_000;
+const FAULTS = ["none", "crash", "crash", "outage", "partition", "clock"];
+
+export class BacklogRun extends ArchiveCluster {
+  /** The first violation of each rule. */
+  readonly violations = new Map<string, string>();
+  isWriting = true;
+  /** The archive has every revision up to this one. */
+  archivedRevision = 0;
+  /** The newest revision that can be restored. */
+  latestRevision = 0;
+
+  /** Rejects with all rules that are violated. */
+  async run(): Promise<void> {
+    const { random, location, settings, events } = this;
+    const isStateSmall = random.chance(50);
+    await this.begin(random.pick([16_000, 60_000, 200_000]), isStateSmall);
+    location.bytesPerMs = random.pick([2, 2, 4]) * WRITE_BYTES_PER_MS;
+    this.failAll(random.pick(["down", "full"]));
+    await this.pass(random.between(4_000, 8_000));
+    this.inject(random.pick(FAULTS));
+    await this.pass(FAULT_MS + 1_000);
+
+    location.faults.clear();
+    if (random.chance(25))
+      location.faults.set(random.pick(this.nodes).id, random.pick(["down", "stuck"]));
+    const [uploaded, stored] = [location.uploadedBytes, this.storedBytes()];
+    const deadline = events.now + 3 * this.trueLagMs + 2 * FAULT_MS;
+    const newest = this.truth.size + 1;
+    const isUnhindered = location.faults.size === 0;
+    await this.pass(FEW_INTERVALS * settings.partMs + BACKUP_MS);
+    if (isStateSmall && isUnhindered && this.latestRevision < newest)
+      this.#violate("newest", `revision ${newest} waits behind the backlog`);
+
+    this.inject(random.pick(FAULTS));
+    await this.pass(FAULT_MS);
+    if (!(await this.catchUp(deadline - events.now)))
+      this.#violate("shrinks", `the archive is still ${this.trueLagMs} ms behind`);
+    const ratio = (location.uploadedBytes - uploaded) / (this.storedBytes() - stored);
+    if (ratio > 1.5) this.#violate("uploads", `each byte was uploaded ${ratio.toFixed(1)} times`);
+    assert(this.violations.size === 0, [...this.violations.values()].join("; "));
+    await this.checkRestore(random.between(3, this.archivedRevision));
+    await this.checkRestore(this.latestRevision);
+  }
+
+  /** Starts the nodes, and waits for the first backup. A large state rules out extra backups. */
+  async begin(queueBytesMax: number, isStateSmall: boolean): Promise<void> {
+    Object.assign(this.settings, { backupMs: 3_600_000, queueBytesMax });
+    for (const node of this.nodes) node.start();
+    await this.#awaitIdle();
+    this.#submit(put("ballast", "x".repeat(isStateSmall ? 1 : 150_000)));
+    await this.#awaitIdle();
+  }
+
+  failAll(fault): void {
+    for (const { id } of this.nodes) this.location.faults.set(id, fault);
+  }
+
+  /** Writes at a steady rate, and checks the reported lags after each interval. */
+  async pass(ms: number): Promise<void> {
+    for (const end = this.events.now + ms; this.events.now < end; ) {
+      for (let left = WRITES_PER_INTERVAL; left > 0; left--) {
+        if (this.isWriting) this.write(WRITE_BYTES);
+        await this.runFor(this.settings.partMs / WRITES_PER_INTERVAL);
+      }
+      if (this.isWriting) this.#submit({ type: "compact", revision: this.truth.size + 1 });
+      const held = await heldBy(this.location, 0);
+      this.archivedRevision = held[0].to;
+      this.latestRevision = held.at(-1).to;
+      this.#checkLags();
+    }
+  }
+
+  /** Resolves to whether the backlog has ended within `ms`. */
+  async catchUp(ms: number): Promise<boolean> {
+    const { partMs } = this.settings;
+    for (const end = this.events.now + ms; this.events.now < end; await this.pass(partMs))
+      if (this.trueLagMs <= 3 * partMs) return true;
+    return false;
+  }
+
+  get trueLagMs(): number {
+    const { now } = this.events;
+    return now - (this.truth.get(this.archivedRevision + 1)?.appliedAt ?? now);
+  }
+
+  /** The size of all files whose names end with `suffix`. */
+  storedBytes(suffix = ""): number {
+    const files = [...this.location.files].filter(([name]) => name.endsWith(suffix));
+    return files.reduce((sum, [, { bytes }]) => sum + bytes.length, 0);
+  }
+
+  async checkRestore(revision: number): Promise<void> {
+    const [timeline] = await listTimelines(this.location.reader);
+    const { store } = await replay(timeline, { revision }, {});
+    assert(valueOf(store) === this.truth.get(revision).sentAt, `revision ${revision} is wrong`);
+  }
+
+  #checkLags(): void {
+    for (const { id, isUp, life } of this.nodes) {
+      // A node cannot know of writes that it has not applied.
+      if (!isUp || life.store.revision <= this.archivedRevision) continue;
+      const { lagMs } = this.archivers.get(id);
+      if (lagMs < this.trueLagMs - this.settings.partMs)
+        this.#violate("lag", `${id} reports ${lagMs} ms instead of ${this.trueLagMs}`);
+    }
+  }
+
+  async #awaitIdle(): Promise<void> {
+    do {
+      await this.runFor(500);
+      assert(this.events.now < 30_000, "the archive has not begun");
+    } while ([...this.archivers.values()].some(({ lagMs }) => lagMs !== 0));
+  }
+
+  #submit(command): void {
+    leaderOf(this.nodes)?.life.node.submit([encodeCommand(command)], () => {});
+  }
+
+  #violate(rule: string, text: string): void {
+    if (this.violations.has(rule)) return;
+    this.violations.set(rule, `${rule}: ${text}`);
+    this.trace(text);
+  }
+}
