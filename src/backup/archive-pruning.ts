@@ -18,7 +18,23 @@ function oldestKept(
 ): PlacedBackup | undefined {
   const newest = backups.at(-1)?.at ?? 0;
   const isOld = ({ at }: PlacedBackup): boolean => periodMs === 0 || at <= newest - periodMs;
-  return backups[backups.slice(0, -keep).findLastIndex(isOld) + 1];
+  const counted = spacedPositions(backups, periodMs / keep / 2);
+  return backups[backups.slice(0, counted[keep - 1] ?? 0).findLastIndex(isOld) + 1];
+}
+
+/**
+ * The positions of the backups that count toward `keep`, newest first. Backups in quick succession
+ * count once, or those after a long outage would displace all from before it.
+ */
+function spacedPositions(backups: readonly PlacedBackup[], spacingMs: number): readonly number[] {
+  const positions: number[] = [];
+  let countedAt = Number.POSITIVE_INFINITY;
+  for (const [position, { at }] of [...backups.entries()].reverse()) {
+    if (Math.abs(countedAt - at) < spacingMs) continue;
+    positions.push(position);
+    countedAt = at;
+  }
+  return positions;
 }
 
 /** Calls `warn` for a backup that cannot be removed. */
