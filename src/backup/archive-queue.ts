@@ -11,8 +11,10 @@ import { type LogRead, LogReader } from "../core/storage/log-reader.ts";
 import type { Wal } from "../core/storage/wal.ts";
 import { must } from "../lib/assert.ts";
 import type { Clock } from "../lib/clock.ts";
-import { type EntryId, NO_DIGEST } from "./archive-format.ts";
+import { type EntryId, NO_DIGEST, type Point } from "./archive-format.ts";
 import { type BackupSettings, partBytesOf } from "./archive-steps.ts";
+import { BacklogAge } from "./backlog-age.ts";
+import { readOldestEntry } from "./oldest-entry.ts";
 
 /** The heap that an entry takes besides its bytes: its objects and two views. */
 const ENTRY_OVERHEAD_BYTES = 300;
@@ -20,10 +22,13 @@ const ENTRY_OVERHEAD_BYTES = 300;
 /** What the queue needs from its node. */
 export interface LogSource {
   readonly core: {
-    readonly log: Pick<RaftLog, "applied" | "entryAt">;
+    readonly log: Pick<RaftLog, "applied" | "entryAt" | "lastIndex">;
     readonly snapshot: SnapshotMeta | null;
   };
-  readonly store: Pick<KvStore, "commands" | "digest" | "digestAt" | "revision" | "bumpRevision">;
+  readonly store: Pick<
+    KvStore,
+    "commands" | "digest" | "digestAt" | "revision" | "bumpRevision" | "times"
+  >;
   readonly disk: Disk;
   readonly wal: Pick<Wal, "durable" | "write" | "retainFrom" | "removedIndex">;
 }
@@ -32,6 +37,7 @@ interface QueueDeps {
   readonly source: LogSource;
   readonly settings: BackupSettings;
   readonly clock: Clock;
+  readonly wallClock: () => number;
 }
 
 /** What is known about the log up to an entry, without the bytes of that entry. */
@@ -54,6 +60,7 @@ const START: Checkpoint = { ...ZERO_POSITION, time: 0 as ClusterTime, offset: 0,
 export class ArchiveQueue {
   readonly #deps: QueueDeps;
   readonly #reader: LogReader;
+  readonly #age: BacklogAge;
   /** The queue begins after this entry. */
   #released = START;
   #last = START;
@@ -64,14 +71,15 @@ export class ArchiveQueue {
   #cacheBase = START;
   /** Reads from the disk that begin before this entry have failed. */
   #unreadableIndex = 0;
-  /** When the first entry that is not archived was committed, even if it has been dropped since. */
-  #waitingSince: number | null = null;
-  /** When the last entry was committed. */
-  #lastAt = 0;
+  /** The last part that needed the disk, so that a failing upload does not read it again. */
+  #storedPart: PartContent | null = null;
+  /** Whether the end of the archive has been found in this log. */
+  #hasReleased = false;
 
   constructor(deps: QueueDeps) {
     this.#deps = deps;
     this.#reader = new LogReader(deps.source.disk, deps.source.wal);
+    this.#age = new BacklogAge(deps);
   }
 
   get lastIndex(): number {
@@ -89,6 +97,11 @@ export class ArchiveQueue {
     return memoryBetween(this.#released, this.#last);
   }
 
+  /** The size of all entries in the archive's files. */
+  get encodedBytes(): number {
+    return this.#last.offset - this.#released.offset;
+  }
+
   /** The entries that were released as archived reach at least this revision. */
   get releasedRevision(): number {
     return this.#released.revision;
@@ -96,15 +109,16 @@ export class ArchiveQueue {
 
   /** For how long the oldest entry has waited. */
   get ageMs(): number {
-    return this.#waitingSince === null ? 0 : this.#deps.clock.now() - this.#waitingSince;
+    return this.#age.ms;
   }
 
   /** Takes the entries that were applied since the last call. Returns whether they fill a part. */
   collect(): boolean {
-    const { source, settings, clock } = this.#deps;
+    const { source, settings } = this.#deps;
     const { core, store } = source;
     if (core.log.applied === this.lastIndex) return false;
     const partEnd = this.#partEnd;
+    const previous = this.#last;
     const entries: Entry[] = [];
     const after = Math.max(this.lastIndex, core.snapshot?.index ?? 0);
     for (let index = after + 1; index <= core.log.applied; index++)
@@ -120,8 +134,11 @@ export class ArchiveQueue {
       const digest = bytes >= partBytesOf(settings) ? store.digestAt(commands) : null;
       if (digest !== null) this.#add([{ ...this.#last, digest }]);
     }
-    this.#lastAt = clock.now();
-    this.#waitingSince ??= this.#firstAt();
+    this.#age.noteApplied(this.#last);
+    if (this.#age.first === null) {
+      const before = previous === START ? this.#released : previous;
+      this.#age.countFrom(this.at(previous.index + 1) ?? before);
+    }
     while (memoryBetween(this.#cacheBase, this.#last) > settings.queueBytesMax)
       this.#evict(Math.ceil(this.#cache.length / 4));
     return this.#partEnd !== partEnd;
@@ -142,22 +159,34 @@ export class ArchiveQueue {
     this.#add(known === null ? await this.#scan(index) : [known]);
   }
 
+  /** Runs at the start. Until the end of the archive is known, any stored entry may be waiting. */
+  async countFromOldest(): Promise<void> {
+    const { source, clock } = this.#deps;
+    this.#age.start(source.core.log.lastIndex);
+    if (source.core.snapshot === null) return;
+    const oldest = await readOldestEntry(source, clock);
+    if (oldest === null || this.#hasReleased) return;
+    if (oldest.index < (this.#age.first?.index ?? 0)) this.#age.countFrom(oldest);
+  }
+
   /** The encoded size of the entries after `from` and up to `to`, or 0 if either is unknown. */
   sizeBetween(from: number, to: number): number {
     const [first, last] = [this.at(from), this.at(to)];
     return first === null || last === null ? 0 : Math.max(0, last.offset - first.offset);
   }
 
-  /** The entries after `index` that fit in memory, and at least one. Null if any is lost. */
-  async partAfter(index: number): Promise<PartContent | null> {
-    const { source, settings } = this.#deps;
+  /** The entries after `index` that fit in `bytesMax`, or one part. Null if any is lost. */
+  async partAfter(index: number, bytesMax: number): Promise<PartContent | null> {
+    const { source } = this.#deps;
     const from = must(this.at(index), "a part would leave a hole");
     const ends = [
       ...this.#checkpoints.filter((each) => each.index > index && each.digest !== undefined),
       { ...this.#last, digest: source.store.digest },
     ];
-    const fitting = ends.findLast((each) => memoryBetween(from, each) <= settings.queueBytesMax);
+    const fitting = ends.findLast((each) => memoryBetween(from, each) <= bytesMax);
     const end = must(fitting ?? ends[0], "nothing to archive");
+    const kept = this.#storedPart?.entries ?? [];
+    if (kept[0]?.index === index + 1 && kept.at(-1)?.index === end.index) return this.#storedPart;
     const cached = this.#cache
       .map(({ entry }) => entry)
       .filter((entry) => entry.index > index && entry.index <= end.index);
@@ -167,19 +196,24 @@ export class ArchiveQueue {
       void stored.splice(entry.index - index - 1, stored.length, entry);
     if (last.index > index && !(await this.#read({ first: index + 1, last, onEntry }))) return null;
     this.#add([end]);
-    return { entries: stored.concat(cached), digest: end.digest ?? NO_DIGEST };
+    const part = { entries: stored.concat(cached), digest: end.digest ?? NO_DIGEST };
+    this.#storedPart = stored.length > 0 ? part : null;
+    return part;
   }
 
   /** Drops the entries up to `index`, which are archived. */
   release(index: number): void {
+    if (index !== this.#released.index) this.#storedPart = null;
+    this.#hasReleased = true;
     this.#released = must(this.at(index), "an unknown entry is released");
     const later = this.#checkpoints.filter((each) => each.index > index);
     this.#checkpoints = [this.#released, ...later];
     this.#evict(index - this.#cacheBase.index);
     // After a restart, the last archived entry shows whether the archive is from this log.
     this.#deps.source.wal.retainFrom(index);
-    const since = Math.max(this.#firstAt(), this.#waitingSince ?? Number.NEGATIVE_INFINITY);
-    this.#waitingSince = index === this.lastIndex ? null : since;
+    if (index === this.lastIndex) this.#age.countFrom(null);
+    else if (this.#age.first?.index !== index + 1)
+      this.#age.countFrom(this.at(index + 1) ?? this.#released);
   }
 
   /** The node has started from a snapshot, or has installed one. */
@@ -206,9 +240,10 @@ export class ArchiveQueue {
       while ((found.at(-1)?.index ?? 0) >= entry.index) found.pop();
       offset += entry.bytes.length;
       const [before, checkpoint] = [found.at(-1), checkpointOf(entry, offset, revision)];
-      if (before === undefined) found.push(checkpoint);
-      else if (memoryBetween(before, checkpoint) >= partBytes)
+      if (before !== undefined && memoryBetween(before, checkpoint) >= partBytes)
         found.push({ ...checkpoint, digest: NO_DIGEST });
+      // The entry after the end of the archive tells the age of the backlog.
+      else if (entry.index <= first + 1) found.push(checkpoint);
     };
     if (!(await this.#read({ first, last, onEntry }))) return [];
     return found.map((each) => ({ ...each, offset: each.offset - offset + last.offset }));
@@ -233,11 +268,6 @@ export class ArchiveQueue {
     return this.#checkpoints.findLast(({ digest }) => digest !== undefined) ?? this.#released;
   }
 
-  #firstAt(): number {
-    const first = this.at(this.#released.index + 1) ?? this.#released;
-    return this.#lastAt - (this.#last.time - first.time);
-  }
-
   #evict(count: number): void {
     this.#cacheBase = this.#cache.splice(0, count).at(-1)?.checkpoint ?? this.#cacheBase;
   }
@@ -247,6 +277,8 @@ function checkpointOf(entry: EntryId, offset: number, revision: number): Checkpo
   return { index: entry.index, term: entry.term, time: entry.time, offset, revision };
 }
 
-function memoryBetween(from: Checkpoint, to: Checkpoint): number {
+type Extent = Pick<Point, "index" | "offset">;
+
+export function memoryBetween(from: Extent, to: Extent): number {
   return to.offset - from.offset + ENTRY_OVERHEAD_BYTES * (to.index - from.index);
 }

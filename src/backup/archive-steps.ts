@@ -24,6 +24,11 @@ const STOP_PATIENCE_MS = 1_000;
 /** In a burst, the wait for each earlier node's next part, as a share of the usual interval. */
 const BURST_PATIENCE_SHARE = 1 / 10;
 
+/** Writes that have waited for this many intervals may get a full backup ahead of the backlog. */
+const BACKLOG_INTERVALS = 3;
+/** Each such backup needs this many times its size in log, which limits its share of the link. */
+const LOG_PER_BACKUP = 4;
+
 export interface BackupSettings {
   /** The interval between full backups. */
   readonly backupMs: number;
@@ -48,6 +53,7 @@ export const NEEDS = {
   recipients: "the newest one is not encrypted to the current --backup-recipient",
   divergence: "a member whose state has diverged may have written the newest files",
   backlog: "the log archive may not catch up before this node stops",
+  behind: "the log archive is far behind",
   regular: "it is due",
   size: "the log archive has grown large",
 } as const;
@@ -66,7 +72,20 @@ export interface Situation {
   /** For how long no other node has been seen to continue the archive. */
   readonly peersIdleMs: number;
   /** The applied entries that are not archived yet. */
-  readonly queue: { readonly ageMs: number; readonly bytes: number };
+  readonly queue: {
+    readonly ageMs: number;
+    readonly bytes: number;
+    readonly lastIndex: number;
+    readonly encodedBytes: number;
+  };
+  /** The estimated size of a full backup. */
+  readonly stateBytes: number;
+  /** See `View.offsetAtBase`. */
+  readonly offsetAtBase: number;
+  /** For how long this node has been uploading a part; null if it is not. */
+  readonly appendingMs: number | null;
+  /** Whether its previous upload of a part has failed. */
+  readonly hasAppendFailed: boolean;
   /** See `backupRankOf`. */
   readonly rank: number | null;
   readonly voters: number;
@@ -81,7 +100,7 @@ export interface Situation {
   readonly isBackingOff: boolean;
   /** Whether the node is shutting down. */
   readonly isStopping: boolean;
-  /** Whether it has completed a backup since the shutdown began. */
+  /** Whether it has begun and completed a backup during the shutdown. */
   readonly hasFinalBackup: boolean;
 }
 
@@ -100,7 +119,7 @@ export function nextStep(situation: Situation, neededMs: number): Step {
     const mayBackUp = need !== null && rank !== null && !isBackingOff;
     if (mayBackUp && neededMs >= patienceMs(situation, need)) return { kind: "backUp", need };
   }
-  const isDue = isStopping || isTurnToAppend(situation);
+  const isDue = isStopping || (situation.appendingMs === null && isTurnToAppend(situation));
   return end !== null && mayAppend(situation) && isDue
     ? { kind: "append", after: end }
     : { kind: "wait" };
@@ -124,7 +143,25 @@ export function needOf(situation: Situation): Need | null {
   if (backupAgeMs === null || backupAgeMs >= settings.backupMs) return "regular";
   const logBytes = (end?.offset ?? 0) - (base?.label?.offset ?? 0);
   const bytesMax = Math.max(settings.replayBytes ?? REPLAY_BYTES, 2 * (base?.bytes ?? 0));
-  return hasArchive && logBytes > bytesMax ? "size" : null;
+  if (!hasArchive) return null;
+  if (logBytes > bytesMax) return "size";
+  return !situation.isStopping && isBackupFaster(situation) ? "behind" : null;
+}
+
+/** Whether a full backup would protect the newest writes much sooner than the archive. */
+function isBackupFaster(situation: Situation): boolean {
+  const { settings, survey, end, queue, backupAgeMs, appendingMs } = situation;
+  const { base } = survey;
+  if (base === null || end === null || base.index >= queue.lastIndex) return false;
+  // A location that refuses parts would refuse the backup, whose backoff would outlast the fault.
+  if (situation.hasAppendFailed && (appendingMs ?? 0) < settings.partMs) return false;
+  const waitedMs = Math.min(queue.ageMs, backupAgeMs ?? 0);
+  if (waitedMs < BACKLOG_INTERVALS * settings.partMs) return false;
+  if (queue.bytes <= partBytesOf(settings)) return false;
+  if (queue.encodedBytes <= LOG_PER_BACKUP * situation.stateBytes) return false;
+  // After one such backup, it is the backlog's turn.
+  const archivedBytes = end.offset - situation.offsetAtBase;
+  return base.index <= end.index || archivedBytes > LOG_PER_BACKUP * base.bytes;
 }
 
 /** Whether the newest generation has a backup, without which its entries cannot be restored. */

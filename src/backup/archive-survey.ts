@@ -63,6 +63,8 @@ export interface Tail {
   readonly gap: Gap | null;
   /** Changes whenever a backup begins or is complete. */
   readonly backupNames: string;
+  /** The name of the newest label, or else of the folder. Other locations have other labels. */
+  readonly lastLabel: string;
   readonly hasOrigin: boolean;
 }
 
@@ -72,6 +74,8 @@ export interface View extends Tail {
   readonly surveyedAt: number;
   /** When each backup was made, on the monotonic clock. */
   readonly madeAt: ReadonlyMap<string, number>;
+  /** The offset at which the archive ended when this node first saw the base. */
+  readonly offsetAtBase: number;
 }
 
 export async function viewOf(
@@ -87,7 +91,17 @@ export async function viewOf(
   const madeAt = new Map(
     found.backups.map(({ name, at }) => [name, before?.madeAt.get(name) ?? dated(at)]),
   );
-  return { ...tail, survey: found, surveyedAt, madeAt };
+  const hasSameBase = before !== null && before.survey.base?.name === found.base?.name;
+  const offsetAtBase = hasSameBase ? before.offsetAtBase : (tail.end?.offset ?? 0);
+  return { ...tail, survey: found, surveyedAt, madeAt, offsetAtBase };
+}
+
+/** Whether a location has lost its base without a trace. Pruning always leaves a later backup. */
+export function hasLostBackups({ base }: Survey, now: Survey): boolean {
+  if (base === null || now.damage !== null) return false;
+  const isSuccessor = ({ index, at, label }: PlacedBackup): boolean =>
+    label === null ? at >= base.at : index >= base.index;
+  return !now.backups.some(isSuccessor);
 }
 
 /** Lists only the files from the `known` end on, unless that end has vanished. */
@@ -107,7 +121,8 @@ export async function findTail(place: ArchivePlace, known: Point | null): Promis
   const isListed = (known?.generation ?? 0) < newest;
   const after = isListed && !beginsFork(starts, newest) ? endOf({ parts, labels }, newest) : null;
   const gap = after !== null && after.index < until ? { after, until } : null;
-  return { end, gap, backupNames: names.join(), hasOrigin: origin !== null };
+  const lastLabel = labels.at(-1)?.name ?? archiveFolder(place.cluster);
+  return { end, gap, backupNames: names.join(), lastLabel, hasOrigin: origin !== null };
 }
 
 /** The last point of the newest generation before `limit`. */

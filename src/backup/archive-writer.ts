@@ -12,14 +12,21 @@ import {
   partName,
   startName,
 } from "./archive-format.ts";
-import type { ArchiveQueue, LogSource } from "./archive-queue.ts";
+import { type ArchiveQueue, type LogSource, memoryBetween } from "./archive-queue.ts";
 import type { BackupSettings } from "./archive-steps.ts";
-import type { ArchivePlace, Gap } from "./archive-survey.ts";
+import type { ArchivePlace, Gap, Tail } from "./archive-survey.ts";
+import type { UploadClaims } from "./upload-claims.ts";
 
 interface WriterDeps {
   readonly source: Pick<LogSource, "store">;
   readonly settings: BackupSettings;
   readonly signal: AbortSignal;
+}
+
+interface AppendContext {
+  readonly tail: Tail;
+  /** A stopping node waits for no peer, and has time for only a few round trips. */
+  readonly isStopping: boolean;
 }
 
 interface BackupStart {
@@ -31,18 +38,33 @@ interface BackupStart {
 
 export class ArchiveWriter {
   readonly #queue: ArchiveQueue;
+  readonly #claims: UploadClaims;
   readonly #deps: WriterDeps;
   /** The last generation that differed from this node's log. The queue may drop the evidence. */
   #foreignGeneration: number | null = null;
 
-  constructor(queue: ArchiveQueue, deps: WriterDeps) {
+  constructor(queue: ArchiveQueue, claims: UploadClaims, deps: WriterDeps) {
+    this.#claims = claims;
     this.#queue = queue;
     this.#deps = deps;
   }
 
-  /** Archives a part after `after`, unless its entries are lost. Resolves to the new end. */
-  async append(place: ArchivePlace, after: Point): Promise<Point> {
-    const content = await this.#queue.partAfter(after.index);
+  /**
+   * Archives a part after `after`, unless its entries are lost. Resolves to the new end, or to null
+   * if a peer is uploading.
+   */
+  async append(
+    place: ArchivePlace,
+    after: Point,
+    { tail, isStopping }: AppendContext,
+  ): Promise<Point | null> {
+    const claims = this.#claims;
+    if (!isStopping && !(await claims.acquire(tail, after.generation))) return null;
+    // The entries may have been released or dropped while the peers were asked.
+    if (this.lacks(after)) return after;
+    const isHurried = isStopping && !claims.hasFailed;
+    const bytesMax = isHurried ? this.#deps.settings.queueBytesMax : claims.partBytes;
+    const content = await this.#queue.partAfter(after.index, bytesMax);
     if (content === null) return after;
     const { entries, digest } = content;
     const last = must(entries.at(-1), "nothing to archive");
@@ -53,15 +75,17 @@ export class ArchiveWriter {
       offset: entries.reduce((sum, { bytes }) => sum + bytes.length, after.offset),
       fingerprint: this.#fingerprint(last),
     };
-    await this.write(place, partName(part), encodePart(entries, digest));
+    await claims.upload(memoryBetween(after, part), () =>
+      this.write(place, partName(part), encodePart(entries, digest)),
+    );
     return part;
   }
 
   /**
    * The node that began a generation lacked some entries. This one may still have them. Resolves to
-   * the rest of the gap that this node has yet to apply, or to null.
+   * the rest of the gap that this node has yet to apply or leaves to a peer, or to null.
    */
-  async fillGap(place: ArchivePlace, gap: Gap): Promise<Gap | null> {
+  async fillGap(place: ArchivePlace, gap: Gap, context: AppendContext): Promise<Gap | null> {
     if (this.#deps.settings.partMs === 0) return null;
     const queue = this.#queue;
     let { after } = gap;
@@ -69,7 +93,9 @@ export class ArchiveWriter {
     while (after.index < gap.until) {
       if (after.index >= queue.lastIndex) return { ...gap, after };
       if (this.lacks(after)) break;
-      after = await this.append(place, after);
+      const end = await this.append(place, after, context);
+      if (end === null) return { ...gap, after };
+      after = end;
     }
     return null;
   }

@@ -3,20 +3,14 @@
  * `nextStep` what to do, and does that. It has no clock, timer or file of its own, so that the
  * simulator can run it.
  */
-import type { RaftNode } from "../core/driver/node.ts";
-import type { KvStore } from "../core/kv/store.ts";
 import { asIndex } from "../core/raft/types.ts";
 import { AssertionError, assert, must } from "../lib/assert.ts";
-import type { Clock } from "../lib/clock.ts";
-import type { Log } from "../lib/log.ts";
-import { internalCall } from "../net/request/call.ts";
-import type { BackupHealth, Backups, LastBackup } from "../service/backups.ts";
-import { type Origin, type Point, sealName } from "./archive-format.ts";
+import type { BackupHealth, LastBackup, UploadClaim } from "../service/backups.ts";
+import { comparePoints, type Point } from "./archive-format.ts";
 import { flushArchive, type Progress } from "./archive-flush.ts";
 import { prune } from "./archive-pruning.ts";
-import { ArchiveQueue, type LogSource } from "./archive-queue.ts";
+import { ArchiveQueue } from "./archive-queue.ts";
 import {
-  type BackupSettings,
   hasBase,
   isUrgent,
   NEEDS,
@@ -33,63 +27,25 @@ import {
   type ArchivePlace,
   findFork,
   findTail,
+  hasLostBackups,
   timelinesAt,
   type View,
   viewOf,
 } from "./archive-survey.ts";
 import { ArchiveWriter } from "./archive-writer.ts";
-import { unusedSecond, uploadBackup } from "./backup-upload.ts";
-import { type BackupTarget, backupName, reasonOf, type StoredBackup } from "./target.ts";
+import type { ArchiverDeps } from "./archiver-deps.ts";
+import { makeFullBackup } from "./full-backup.ts";
+import { reasonOf, type StoredBackup } from "./target.ts";
 import { originMarksOf } from "./timelines.ts";
+import { UploadClaims } from "./upload-claims.ts";
 
 /** The longest delay before a backup is attempted again. */
 const RETRY_MS = 5 * 60_000;
-/** The timeout for the read barrier. It need not outlast an election, as a failure is retried. */
-const BEGIN_TIMEOUT_MS = 30_000;
-
-/** What the archiver needs from its node. */
-export interface BackupSource extends LogSource {
-  readonly node: Pick<RaftNode<unknown>, "whenReached">;
-  readonly store: LogSource["store"] & Pick<KvStore, "listen">;
-  readonly backups: Pick<Backups, "begin">;
-  /** The timeout of a call to a member. */
-  readonly peerMs: number;
-  /** See `backupRankOf`. */
-  rank(): number | null;
-  /** The number of voters. */
-  voters(): number;
-  /** Whether another member responds, and may have the entries after `index`. */
-  mayPeerContinue(index: number): Promise<boolean>;
-  /** The cluster id, or null until the cluster's first command has set it. */
-  clusterId(): string | null;
-  /** The cluster that this one was restored from, if the restore ran on this node. */
-  origin(): Origin | null;
-  isQuarantined(): boolean;
-  /** Whether a majority has had this node's state digest after this many commands. */
-  isConfirmed(commands: number): boolean;
-  /** How often this node, as the leader, has seen a member diverge. */
-  divergences(): number;
-}
-
-export interface ArchiverDeps {
-  readonly source: BackupSource;
-  readonly target: BackupTarget;
-  readonly settings: BackupSettings;
-  readonly clock: Clock;
-  /** Returns Unix milliseconds. It only names backups, and tells their age after a restart. */
-  readonly wallClock: () => number;
-  readonly log: Log;
-  /** Resolves when the next slice of long work may run. */
-  readonly pause: () => Promise<void>;
-  /** Asks for a tick before the next regular one. */
-  readonly tickNow: () => void;
-  /** Fires at shutdown. */
-  readonly signal: AbortSignal;
-}
 
 export class Archiver implements BackupHealth {
   readonly #deps: ArchiverDeps;
   readonly #queue: ArchiveQueue;
+  readonly #claims: UploadClaims;
   readonly #writer: ArchiveWriter;
   readonly #startedAt: number;
   /** The last applied entry at the start. */
@@ -102,12 +58,17 @@ export class Archiver implements BackupHealth {
   /** When the first listing began that has failed or is still running. */
   #unansweredSince: number | null = null;
   #task: Situation["task"] = null;
+  /** When the upload of a part began that is running beside the ticks. */
+  #appendingSince: number | null = null;
   #isGapFinal = false;
   #peerAppendedAt = 0;
   #isPruneDue = false;
+  #prunedAt: number | null = null;
+  #isLagKnown = false;
   #isStopping = false;
   /** The last entry of a backup that ended during the stop, which has no time to list it. */
   #lastBackupIndex = 0;
+  #hasFinalBackup = false;
   #forkCheckedAt = Number.NEGATIVE_INFINITY;
   #backoff = { delayMs: 0, until: 0 };
   /** The value of `divergences` when this node last began a backup that then succeeded. */
@@ -118,7 +79,8 @@ export class Archiver implements BackupHealth {
   constructor(deps: ArchiverDeps) {
     this.#deps = deps;
     this.#queue = new ArchiveQueue(deps);
-    this.#writer = new ArchiveWriter(this.#queue, deps);
+    this.#claims = new UploadClaims(deps);
+    this.#writer = new ArchiveWriter(this.#queue, this.#claims, deps);
     this.#startedAt = deps.clock.now();
   }
 
@@ -126,12 +88,23 @@ export class Archiver implements BackupHealth {
   follow(): void {
     const { source, settings, clock, signal } = this.#deps;
     const queue = this.#queue;
+    // After a restart, only a listing can show that the old entries are archived.
+    const listIfLagging = (): void => {
+      const isUntried = this.#view === null && this.#unansweredSince === null;
+      if (isUntried && queue.ageMs > settings.partMs) clock.defer(this.#deps.tickNow);
+    };
     const collect = (): void => {
       if (signal.aborted) return;
       if (queue.collect()) clock.defer(this.#deps.tickNow);
+      listIfLagging();
       source.node.whenReached(asIndex(queue.lastIndex + 1), collect);
     };
-    if (settings.partMs > 0) collect();
+    if (settings.partMs === 0) return;
+    collect();
+    void queue.countFromOldest().then(() => {
+      this.#isLagKnown = true;
+      listIfLagging();
+    });
     this.#startIndex = queue.lastIndex;
   }
 
@@ -146,10 +119,14 @@ export class Archiver implements BackupHealth {
     return settings.partMs === 0 || source.isQuarantined() ? null : this.#queue.droppedIndex;
   }
 
+  get uploadClaim(): UploadClaim | null {
+    return this.#claims.announced;
+  }
+
   get lagMs(): number | null {
-    const { settings, clock } = this.#deps;
-    if (settings.partMs === 0) return null;
-    return this.restorableAgeMs ?? Math.max(1, clock.now() - this.#startedAt);
+    const { clock } = this.#deps;
+    if (!this.#isLagKnown) return null;
+    return this.restorableAgeMs ?? Math.max(1, clock.now() - this.#startedAt, this.#queue.ageMs);
   }
 
   get restorableAgeMs(): number | null {
@@ -160,8 +137,16 @@ export class Archiver implements BackupHealth {
       this.#writer.lacks(view.end) && (view.end?.index ?? 0) < this.#queue.lastIndex;
     const hasArchive = this.#deps.settings.partMs > 0 && hasBase(view);
     const isUnbroken = hasArchive && !view.survey.hasHole && !endsEarly;
-    const ageMs = isUnbroken ? this.#queue.ageMs : Math.max(1, this.#ageOf(view, view.survey.base));
-    return Math.max(ageMs, this.#unreadableMs);
+    const ageMs = Math.max(this.#queue.ageMs, this.#unreadableMs);
+    if (isUnbroken) return ageMs;
+    // A backup ahead of the backlog does not restore the writes before it.
+    const { end, survey } = view;
+    const reached = survey.backups.findLast(
+      (each) => end !== null && comparePoints(each, end) <= 0,
+    );
+    const backup = reached ?? view.survey.base;
+    // Only its date includes the time that its upload took.
+    return Math.max(1, ageMs, this.#ageOf(view, backup), this.#deps.wallClock() - backup.at);
   }
 
   /** For how long listings have failed or hung. The files may be gone, even if nobody writes. */
@@ -201,12 +186,12 @@ export class Archiver implements BackupHealth {
 
   /** Must be called every `tickMsOf`. An upload or prune continues after it has resolved. */
   async tick(): Promise<void> {
-    if (!this.#isStopping && (await this.#tick())) this.#deps.clock.defer(this.#deps.tickNow);
+    if (!this.#isStopping) await this.#tick();
   }
 
-  /** Resolves to whether it has appended, and the next part is full. */
+  /** Resolves to whether a stopping node has appended, and the next part is full. */
   async #tick(): Promise<boolean> {
-    const { source, target, settings, clock, log, pause } = this.#deps;
+    const { source, target, clock, log, pause } = this.#deps;
     // A backup with a provisional id would never be pruned, and `quorate restore` would find
     // backups of two clusters.
     const cluster = source.clusterId();
@@ -216,16 +201,23 @@ export class Archiver implements BackupHealth {
       this.#unansweredSince ??= clock.now();
       if (!this.#isIdle) await this.#look(place);
       this.#unansweredSince = null;
-      const hasAppended = await this.#act(place);
+      const isDue = await this.#act(place);
       await this.#checkForFork(place);
-      if (this.#warned.delete("target")) log.info(`${target.text} is reachable again`);
-      return hasAppended && this.#queue.bytes >= partBytesOf(settings);
+      if (!this.#claims.hasFailed && this.#warned.delete("target"))
+        log.info(`${target.text} is reachable again`);
+      return isDue;
     } catch (error) {
-      if (!this.#isFailure(error)) return false;
-      const text = `backup to ${target.text} failed: ${reasonOf(error)}; retrying`;
-      if (!this.#warned.has("target")) this.#warnOnce("target", text);
+      this.#noteFailure(error);
       return false;
+    } finally {
+      if (this.#appendingSince === null) this.#claims.release();
     }
+  }
+
+  #noteFailure(error: unknown): void {
+    if (!this.#isFailure(error) || this.#warned.has("target")) return;
+    const { text } = this.#deps.target;
+    this.#warnOnce("target", `backup to ${text} failed: ${reasonOf(error)}; retrying`);
   }
 
   /** Whether this tick can skip the listing. */
@@ -244,18 +236,16 @@ export class Archiver implements BackupHealth {
     this.#warnOnce("fork", await findFork(place, settings.ignored ?? []));
   }
 
-  /** Resolves to whether it has appended. */
   async #act(place: ArchivePlace): Promise<boolean> {
-    const situation = this.#situationIn(must(this.#view, "no listing"));
+    const situation = this.#situationIn(this.#listed);
     const step = nextStep(situation, this.#noteNeed(situation));
     switch (step.kind) {
       case "wait":
         return false;
-      case "append": {
-        const end = await this.#writer.append(place, step.after);
-        this.#setView({ ...must(this.#view, "no listing"), end });
-        return true;
-      }
+      case "append":
+        if (this.#isStopping) return this.#append(place, step.after);
+        void this.#appendBesideTicks(place, step.after);
+        return false;
       case "prune":
         this.#begin("prune", () => this.#prune(place));
         return this.#act(place);
@@ -263,6 +253,38 @@ export class Archiver implements BackupHealth {
         this.#begin("backUp", () => this.#backUp(place, step.need));
         return this.#act(place);
     }
+  }
+
+  /** On a slow link, a part takes many ticks, in which a backup may become due. */
+  async #appendBesideTicks(place: ArchivePlace, after: Point): Promise<void> {
+    const { clock, tickNow } = this.#deps;
+    this.#appendingSince = clock.now();
+    try {
+      if (await this.#append(place, after)) clock.defer(tickNow);
+      else this.#claims.release();
+    } catch (error) {
+      this.#noteFailure(error);
+    } finally {
+      this.#appendingSince = null;
+    }
+  }
+
+  /** Resolves to whether it has appended, and the next part is full. */
+  async #append(place: ArchivePlace, after: Point): Promise<boolean> {
+    const context = { tail: this.#listed, isStopping: this.#isStopping };
+    const end = await this.#writer.append(place, after, context);
+    const listedEnd = this.#listed.end;
+    if (end === null || listedEnd === null || comparePoints(listedEnd, after) < 0) return false;
+    if (comparePoints(listedEnd, end) > 0) {
+      this.#claims.notePeerProgress();
+      return this.#isStopping;
+    }
+    this.#setView({ ...this.#listed, end });
+    return this.#queue.bytes >= partBytesOf(this.#deps.settings);
+  }
+
+  get #listed(): View {
+    return must(this.#view, "no listing");
   }
 
   /** Also releases the entries that are archived. */
@@ -279,6 +301,10 @@ export class Archiver implements BackupHealth {
       isGapFinal: this.#isGapFinal,
       peersIdleMs: clock.now() - this.#peerAppendedAt,
       queue: this.#queue,
+      stateBytes: source.store.heldBytes,
+      offsetAtBase: view.offsetAtBase,
+      appendingMs: this.#appendingSince === null ? null : clock.now() - this.#appendingSince,
+      hasAppendFailed: this.#claims.hasFailed,
       rank: source.rank(),
       voters: source.voters(),
       backupAgeMs: newest === undefined ? null : this.#ageOf(view, newest),
@@ -287,7 +313,7 @@ export class Archiver implements BackupHealth {
       isPruneDue: this.#isPruneDue,
       isBackingOff: clock.now() < this.#backoff.until && !this.#isStopping,
       isStopping: this.#isStopping,
-      hasFinalBackup: this.#lastBackupIndex > 0,
+      hasFinalBackup: this.#hasFinalBackup,
     };
   }
 
@@ -296,12 +322,12 @@ export class Archiver implements BackupHealth {
     const { clock, target } = this.#deps;
     const { survey: found, hasGap, task } = situation;
     const need = needOf(situation);
-    const end = hasGap ? situation.end : null;
+    const end = hasGap ? situation.end : (found.base?.label ?? null);
     const isSame = this.#need?.need === need && this.#need.end?.index === end?.index;
     if (!isSame) this.#need = need && { need, end, since: clock.now() };
     if (need === null && task === null) this.#backoff = { delayMs: 0, until: 0 };
     const neededMs = clock.now() - (this.#need?.since ?? clock.now());
-    const isLeftToOthers = need !== null && need !== "gap" && need !== "divergence";
+    const isLeftToOthers = need !== null && !["gap", "divergence", "behind"].includes(need);
     const isNeglected = isLeftToOthers && neededMs >= patienceMs(situation, need);
     const isAlone = isNeglected && situation.rank !== 0 && !found.isBackupPending && task === null;
     const other = `the newest backup in ${target.text} may be for another --backup-recipient`;
@@ -317,17 +343,17 @@ export class Archiver implements BackupHealth {
     const { source, settings, clock } = this.#deps;
     const before = this.#view;
     const tail = await findTail(place, before?.gap?.after ?? before?.end ?? null);
-    if (tail.end?.index !== before?.end?.index) this.#peerAppendedAt = clock.now();
     const origin = tail.hasOrigin ? null : source.origin();
     if (origin !== null) {
       const others = (await timelinesAt(place)).filter(({ cluster }) => cluster !== place.cluster);
       for (const mark of originMarksOf(origin, others)) await this.#writer.write(place, mark);
     }
-    const gap = tail.gap && (await this.#writer.fillGap(place, tail.gap));
+    const context = { tail, isStopping: this.#isStopping };
+    const gap = tail.gap && (await this.#writer.fillGap(place, tail.gap, context));
     const isUnchanged =
       before?.backupNames === tail.backupNames &&
       clock.now() - before.surveyedAt < surveyMsOf(settings) &&
-      this.#need === null;
+      (this.#need === null || this.#need.need === "behind");
     // A stopping node has no time for a survey, unless it cannot append without one.
     const isHurried = this.#isStopping && before?.survey.hasOtherRecipients === false;
     const isCurrent =
@@ -342,8 +368,30 @@ export class Archiver implements BackupHealth {
     if ((view.end === null || isDropped) && source.rank() === null)
       source.wal.retainFrom(this.#queue.lastIndex + 1);
     this.#isGapFinal = isDropped && !this.#isStopping && !(await source.mayPeerContinue(end));
+    // A peer that has the missing entries may need many ticks for one part.
+    const isWaiting = this.#need?.need === "gap" && !this.#isGapFinal && !this.#isStopping;
+    if (isWaiting && (await this.#claims.isPeerUploading(tail))) this.#need = null;
     // The first tick of a stop may run beside a regular one, whose result is then newer.
-    if (this.#view === before) this.#setView({ ...view, gap });
+    if (this.#isStopping && this.#view !== before) return;
+    // This node's own upload may have ended since the listing.
+    const ownEnd = this.#view === before ? null : this.#listed.end;
+    const isOutdated = ownEnd !== null && view.end !== null && comparePoints(ownEnd, view.end) > 0;
+    const next = { ...view, gap, end: isOutdated ? ownEnd : view.end };
+    this.#noteChanges(this.#view, next);
+    this.#setView(next);
+  }
+
+  #noteChanges(before: View | null, view: View): void {
+    const { clock, log, target } = this.#deps;
+    if (view.end?.index !== before?.end?.index) {
+      // The listing may show this node's own part before its upload has returned.
+      if (this.#appendingSince === null) this.#peerAppendedAt = clock.now();
+      this.#claims.notePeerProgress();
+    }
+    if (before !== null && hasLostBackups(before.survey, view.survey)) {
+      const advice = "check that it is still mounted, and what removes files there";
+      log.warn(`backups have disappeared from ${target.text}: ${advice}`);
+    }
   }
 
   #setView(view: View): void {
@@ -372,9 +420,24 @@ export class Archiver implements BackupHealth {
     const divergences = source.divergences();
     const level = need === "gap" || need === "divergence" ? "warn" : "info";
     if (need !== "regular") log[level](`making a full backup, because ${NEEDS[need]}`);
+    const isBegunInStop = this.#isStopping;
+    const job = {
+      place,
+      queue: this.#queue,
+      writer: this.#writer,
+      view: () => this.#listed,
+      isFinal: () => this.#isStopping && isUrgent(need),
+      onStored: (index: number) => {
+        if (this.#isStopping) this.#lastBackupIndex = index;
+        this.#hasFinalBackup = isBegunInStop;
+      },
+    };
     try {
-      const { name, bytes } = await this.#upload(place, need);
-      [this.#coveredDivergences, this.#isPruneDue] = [divergences, true];
+      const { name, bytes } = await makeFullBackup(job, this.#deps);
+      this.#coveredDivergences = divergences;
+      // Pruning trusts dates. The many backups of a backlog must not multiply that risk.
+      const unprunedMs = clock.now() - (this.#prunedAt ?? this.#startedAt);
+      this.#isPruneDue = need !== "behind" || unprunedMs >= settings.backupMs;
       log.info(`backup to ${target.text}: ${name} has ${bytes} bytes`);
     } catch (error) {
       if (!this.#isFailure(error)) return;
@@ -385,60 +448,12 @@ export class Archiver implements BackupHealth {
     }
   }
 
-  /** Writes a label, the backup and its seal, in that order. */
-  async #upload(place: ArchivePlace, need: Need): Promise<StoredBackup> {
-    const { source, target, settings, clock, log, signal } = this.#deps;
-    const rank = source.rank() ?? 0;
-    const at = await unusedSecond(this.#deps, this.#view?.backupNames ?? "");
-    const name = backupName(place.cluster, at);
-    // The listing must precede the read barrier: only then is an unknown end a real gap.
-    const { end } = must(this.#view, "no listing");
-    const read = { consistency: "linearizable", maxStaleMs: null, minRevision: null } as const;
-    const call = { ...internalCall(BEGIN_TIMEOUT_MS, clock), ...read };
-    const backup = await source.backups.begin(call);
-    // After a snapshot from the leader, the consistency check says nothing about the earlier state.
-    let isReplaced = false;
-    const isConfirmed = (): boolean => !isReplaced && source.isConfirmed(backup.commands);
-    const unsubscribe = source.store.listen((change) => {
-      if (change === "restored") isReplaced = !isConfirmed();
-    });
-    try {
-      const points = [backup.position, this.#view?.end];
-      await Promise.all(points.map((each) => this.#queue.find(each?.index ?? Infinity)));
-      const marks = this.#writer.marksOf(backup, { at, end, newest: this.#view?.end ?? end });
-      for (const mark of marks) await this.#writer.write(place, mark);
-      const bytes = await uploadBackup({
-        backup,
-        name,
-        target,
-        clock,
-        signal,
-        replacedBytesMax: settings.queueBytesMax,
-        peerMs: source.peerMs,
-        isConfirmed,
-        isFinal: () => this.#isStopping && isUrgent(need),
-        objection() {
-          if (source.isQuarantined()) return "this node's state has diverged";
-          if (isReplaced) return "a snapshot has replaced this node's state";
-          return (source.rank() ?? rank) > rank ? "another node has taken over the backup" : null;
-        },
-      });
-      if (!isConfirmed())
-        log.warn(`no majority has confirmed the state in ${name} before the stop`);
-      if (this.#isStopping) this.#lastBackupIndex = backup.position?.index ?? 0;
-      await this.#writer.write(place, sealName({ at, bytes, recipients: target.recipients }));
-      return { name, at, bytes };
-    } finally {
-      unsubscribe();
-      backup.release();
-    }
-  }
-
   async #prune(place: ArchivePlace): Promise<void> {
     const { settings, target, signal, log } = this.#deps;
     const { keep, partMs, backupMs } = settings;
     const retention = { keep, periodMs: partMs === 0 ? 0 : keep * backupMs };
     this.#isPruneDue = false;
+    this.#prunedAt = this.#deps.clock.now();
     try {
       await prune(place, retention, { signal, warn: (line) => log.warn(line) });
     } catch (error) {

@@ -25,6 +25,8 @@ export interface Upload {
   readonly replacedBytesMax: number;
   /** The timeout of a call to a member. */
   readonly peerMs: number;
+  /** Writes the files that precede the backup. */
+  prepare(): Promise<void>;
   /** Whether a majority has confirmed the state in the backup. */
   isConfirmed(): boolean;
   /** Whether the node is stopping, and its last writes cannot be restored without this backup. */
@@ -41,6 +43,8 @@ export async function uploadBackup(upload: Upload): Promise<number> {
   const stop = (): void => controller.abort(upload.signal.reason);
   if (upload.signal.aborted) stop();
   upload.signal.addEventListener("abort", stop);
+  // A call that hangs may ignore the signal, and must not keep the state in memory.
+  signal.addEventListener("abort", () => backup.release());
   let bytes = 0;
   let takenAt: number = clock.now();
   async function* pieces(): AsyncGenerator<Uint8Array> {
@@ -67,6 +71,8 @@ export async function uploadBackup(upload: Upload): Promise<number> {
   }
   let cancel = clock.after(CHECK_MS, check);
   try {
+    await upload.prepare();
+    signal.throwIfAborted();
     await target.write(upload.name, Readable.from(pieces(), { objectMode: false }), signal);
     return target.storedBytes(bytes);
   } catch (error) {

@@ -1,9 +1,11 @@
 /** Connects the backups and the log archive to a node. */
 import { type BackupSettings, backupRankOf, tickMsOf } from "../backup/archive-steps.ts";
-import { Archiver, type BackupSource } from "../backup/archiver.ts";
+import { Archiver } from "../backup/archiver.ts";
+import type { BackupSource } from "../backup/archiver-deps.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import { nodeClock } from "../lib/clock.nodejs.ts";
 import { asCallError } from "../service/cluster/leader-calls.ts";
+import type { NodeReport } from "../net/peer/report-codec.ts";
 import { nextSlice } from "../net/request/slices.ts";
 import type { Context } from "./context.ts";
 import type { NodeId } from "../core/raft/types.ts";
@@ -42,7 +44,15 @@ function backupSourceOf(parts: NodeComponents): BackupSource {
   const isRunning = (id: NodeId): boolean =>
     id === self.id || peers.get(id)?.isResponding !== false;
   const origin = readOrigin(parts.disk);
+  const peerIds = (): NodeId[] => peers.members.map(({ id }) => id);
+  async function reportsOf(ids: readonly NodeId[]): Promise<NodeReport[]> {
+    const replies = await Promise.all(
+      ids.map((id) => calls.report(id, null, service.timeouts.peerMs).catch(asCallError)),
+    );
+    return replies.flatMap((reply) => (reply instanceof Error ? [] : [reply]));
+  }
   return {
+    id: self.id,
     backups: service.backups,
     core: opened.raft.core,
     node: opened.node,
@@ -56,12 +66,12 @@ function backupSourceOf(parts: NodeComponents): BackupSource {
       return backupRankOf(self.id, leaders.leader, voters.filter(isRunning));
     },
     async mayPeerContinue(index) {
-      const replies = peers.members.map(async ({ id }) => {
-        const report = await calls.report(id, null, service.timeouts.peerMs).catch(asCallError);
-        const { archivesFrom = 0 } = report instanceof Error ? { archivesFrom: null } : report;
-        return archivesFrom !== null && archivesFrom <= index;
-      });
-      return (await Promise.all(replies)).includes(true);
+      const reports = await reportsOf(peerIds());
+      return reports.some(({ archivesFrom = 0 }) => archivesFrom !== null && archivesFrom <= index);
+    },
+    async peerClaims() {
+      const reports = await reportsOf(peerIds().filter(isRunning));
+      return reports.flatMap(({ uploadClaim }) => uploadClaim ?? []);
     },
     clusterId: () => publicClusterId(parts),
     origin() {

@@ -8,6 +8,7 @@ import type { RaftNode } from "../core/driver/node.ts";
 import type { SavedSnapshot } from "../core/driver/snapshots.ts";
 import type { SnapshotMeta } from "../core/raft/types.ts";
 import type { Permissions } from "./auth/permissions.ts";
+import type { UploadClaim } from "../net/peer/report-codec.ts";
 import type { Call, ReadCall } from "../net/request/call.ts";
 import type { Clock } from "../lib/clock.ts";
 import { ServiceError } from "../net/request/errors.ts";
@@ -16,6 +17,8 @@ import type { CompletedBackup } from "./cluster/self-report.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import { cancelled } from "../net/request/scope.ts";
 import { nextSlice } from "../net/request/slices.ts";
+
+export type { UploadClaim };
 
 /**
  * The limit on concurrent backups, each of which pins old versions in memory. One client can use
@@ -52,10 +55,14 @@ export interface BackupHealth {
   readonly last: LastBackup | null;
   /** How far the newest state that can be restored is behind; null if there is none. */
   readonly restorableAgeMs: number | null;
-  /** Like `restorableAgeMs`, but grows while nothing can be restored. Null without an archive. */
+  /**
+   * Like `restorableAgeMs`, but grows while nothing can be restored. Null without an archive, and
+   * for a moment at the start.
+   */
   readonly lagMs: number | null;
   /** The lowest index from which this node can continue the archive; null if it never can. */
   readonly continuesFrom: number | null;
+  readonly uploadClaim: UploadClaim | null;
   flush(drained: Promise<void>, timeoutMs: number): Promise<void>;
 }
 

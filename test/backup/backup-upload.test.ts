@@ -26,6 +26,7 @@ async function uploadWithBurst(when, isCompacted = true) {
     clock: nodeClock,
     signal: new AbortController().signal,
     replacedBytesMax: 1_000,
+    prepare: async () => {},
     isConfirmed: () => true,
     objection,
   });

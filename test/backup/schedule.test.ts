@@ -86,6 +86,46 @@ test("pruning continues past an old backup that cannot be removed", async () => 
   expect(lines).toContain(`cannot remove the old backup there/${locked}: it is locked`);
 });
 
+test("a node warns once if its backups disappear, and makes another", async () => {
+  const { lines, files, backups } = start();
+  await pass(2);
+  files.clear();
+  await pass(4);
+  expect(lines.filter((line) => line.includes("have disappeared"))).toHaveLength(1);
+  expect(backups()).toHaveLength(1);
+});
+
+test("a node warns if an older copy replaces its location", async () => {
+  const { lines, files } = start();
+  await pass(2);
+  const copy = [...files];
+  await pass(12);
+  files.clear();
+  for (const name of copy) files.add(name);
+  await pass(2);
+  expect(lines.join()).toContain("have disappeared");
+});
+
+test("backups that a peer with a wrong clock has pruned cause no warning", async () => {
+  const { files, backups } = start({ settings: { keep: 1 } });
+  const { lines } = start({ files, source: { rank: () => null } });
+  await pass(3);
+  const [first] = backups();
+  vi.setSystemTime(NOON - 24 * 60 * MINUTE);
+  await pass(25);
+  expect(backups()).not.toContain(first);
+  expect(lines.join()).not.toContain("have disappeared");
+});
+
+test("a backup whose label hangs releases the state", async () => {
+  const position = { index: 1, term: 1, time: 0 };
+  const backup = { position, revision: 1, replacedBytes: () => 0, release: vi.fn() };
+  const write = () => new Promise(() => {});
+  start({ source: { backups: { begin: async () => backup } }, target: { write } });
+  await pass(4);
+  expect(backup.release).toHaveBeenCalled();
+});
+
 test("a new cluster makes no backup until its cluster id is set", async () => {
   let id = null;
   const { files, backups } = start({ source: { clusterId: () => id } });

@@ -9,10 +9,12 @@ export function startArchiver({ source, target, settings, jobs, lines }): Archiv
   const note = (line: string) => lines.push(line);
   const archiver = new Archiver({
     source: {
+      id: "n1",
       wal: { retainFrom() {} },
       rank: () => 0,
       voters: () => 1,
       mayPeerContinue: async () => true,
+      peerClaims: async () => [],
       clusterId: () => "abcd",
       origin: () => null,
       isQuarantined: () => false,

@@ -33,6 +33,18 @@ const follower = z.object({
 
 const member = z.object({ name: z.string().refine(isNodeId), peerUrl: z.string() });
 
+/** Says that a member is uploading parts of the log archive. */
+const uploadClaim = z.object({
+  member: z.string(),
+  /** The name of a label in the member's location, which its peers may not share. */
+  label: z.string(),
+  generation: number,
+  /** False while the member is still asking its peers for their claims. */
+  isHeld: z.boolean(),
+  /** The time since its previous upload failed; null if that succeeded. */
+  failedAgoMs: number.nullable(),
+});
+
 const nodeReport = z.object({
   version: z.string(),
   clientUrl: z.string(),
@@ -60,6 +72,8 @@ const nodeReport = z.object({
   lastBackup: z.iso.datetime().nullable(),
   /** See `BackupHealth.continuesFrom`. Releases before 0.8.0 omit it. */
   archivesFrom: number.nullable().optional(),
+  /** Releases up to 0.8.0 omit it. */
+  uploadClaim: uploadClaim.nullable().optional(),
   /** Newest first. */
   events: z.array(event).readonly(),
   /** The peer URLs of all members known to the node. Older versions omit it. */
@@ -67,6 +81,7 @@ const nodeReport = z.object({
 });
 
 export type NodeEvent = z.output<typeof event>;
+export type UploadClaim = z.output<typeof uploadClaim>;
 export type NodeReport = z.output<typeof nodeReport>;
 
 export const reportReply = mapped(

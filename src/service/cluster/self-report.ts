@@ -2,7 +2,12 @@
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import { canVote, type RaftStatus } from "../../core/raft/status.ts";
-import { type NodeEvent, type NodeReport, QUARANTINED } from "../../net/peer/report-codec.ts";
+import {
+  type NodeEvent,
+  type NodeReport,
+  QUARANTINED,
+  type UploadClaim,
+} from "../../net/peer/report-codec.ts";
 import type { ConsistencyCheck } from "./consistency-check.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 import type { ClientRequestStats } from "./client-request-stats.ts";
@@ -40,6 +45,7 @@ export interface ReportedService {
     readonly scheduled: {
       readonly last: CompletedBackup | null;
       readonly continuesFrom: number | null;
+      readonly uploadClaim: UploadClaim | null;
     } | null;
   };
   raftStatus(): RaftStatus;
@@ -97,6 +103,7 @@ export class SelfReport {
       watchers: watches.count,
       lastBackup: last === null ? null : new Date(last.at).toISOString(),
       archivesFrom: service.backups.scheduled?.continuesFrom ?? null,
+      uploadClaim: service.backups.scheduled?.uploadClaim ?? null,
       members: service.members.view().members.map(({ name, peerUrl }) => ({ name, peerUrl })),
     };
   }

@@ -12,8 +12,9 @@ import { valueOf } from "./archive-disasters.ts";
 import { heldBy } from "./archive-oracle.ts";
 import { leaderOf } from "./sim-node.ts";
 
-const WRITE_BYTES = 1_000;
-const WRITES_PER_INTERVAL = 4;
+/** A quarter of it can hold the backlog. */
+const DISK_BYTES = 8_000_000;
+const WRITES = { bytes: 1_000, perInterval: 4 };
 /** The write rate, with the overhead of log entries. */
 export const WRITE_BYTES_PER_MS = 22;
 /** The time of a small backup, which is mostly the wait for the consistency check. */
@@ -68,7 +69,10 @@ export class BacklogRun extends ArchiveCluster {
   /** Starts the nodes, and waits for the first backup. A large state rules out extra backups. */
   async begin(queueBytesMax: number, isStateSmall: boolean): Promise<void> {
     Object.assign(this.settings, { backupMs: 3_600_000, queueBytesMax });
-    for (const node of this.nodes) node.start();
+    for (const node of this.nodes) {
+      node.disk.resize(DISK_BYTES);
+      node.start();
+    }
     await this.#awaitIdle();
     this.#submit(put("ballast", "x".repeat(isStateSmall ? 1 : 150_000)));
     await this.#awaitIdle();
@@ -81,12 +85,13 @@ export class BacklogRun extends ArchiveCluster {
   /** Writes at a steady rate, and checks the reported lags after each interval. */
   async pass(ms: number): Promise<void> {
     for (const end = this.events.now + ms; this.events.now < end; ) {
-      for (let left = WRITES_PER_INTERVAL; left > 0; left--) {
-        if (this.isWriting) this.write(WRITE_BYTES);
-        await this.runFor(this.settings.partMs / WRITES_PER_INTERVAL);
+      for (let left = WRITES.perInterval; left > 0; left--) {
+        if (this.isWriting) this.write(WRITES.bytes);
+        await this.runFor(this.settings.partMs / WRITES.perInterval);
       }
       if (this.isWriting) this.#submit({ type: "compact", revision: this.truth.size + 1 });
       const held = await heldBy(this.location, 0);
+      assert(held[0].from === 1, "the period that can be restored has become shorter");
       this.archivedRevision = held[0].to;
       this.latestRevision = held.at(-1).to;
       this.#checkLags();
@@ -102,8 +107,7 @@ export class BacklogRun extends ArchiveCluster {
   }
 
   get trueLagMs(): number {
-    const { now } = this.events;
-    return now - (this.truth.get(this.archivedRevision + 1)?.appliedAt ?? now);
+    return this.#lagAfter(this.archivedRevision);
   }
 
   /** The size of all files whose names end with `suffix`. */
@@ -118,13 +122,22 @@ export class BacklogRun extends ArchiveCluster {
     assert(valueOf(store) === this.truth.get(revision).sentAt, `revision ${revision} is wrong`);
   }
 
+  #lagAfter(revision: number): number {
+    const { now } = this.events;
+    return now - (this.truth.get(revision + 1)?.appliedAt ?? now);
+  }
+
   #checkLags(): void {
+    // A node that has begun a generation has warned of the gap, and counts only later writes.
+    const hasGap = [...this.location.files.keys()].some((name) => name.includes("generation-2"));
+    const revision = hasGap ? this.latestRevision : this.archivedRevision;
+    const trueLagMs = this.#lagAfter(revision);
     for (const { id, isUp, life } of this.nodes) {
       // A node cannot know of writes that it has not applied.
-      if (!isUp || life.store.revision <= this.archivedRevision) continue;
+      if (!isUp || life.store.revision <= revision) continue;
       const { lagMs } = this.archivers.get(id);
-      if (lagMs < this.trueLagMs - this.settings.partMs)
-        this.#violate("lag", `${id} reports ${lagMs} ms instead of ${this.trueLagMs}`);
+      if (lagMs !== null && lagMs < trueLagMs - this.settings.partMs)
+        this.#violate("lag", `${id} reports ${lagMs} ms instead of ${trueLagMs}`);
     }
   }
 

@@ -11,7 +11,7 @@ import { type Era, START, valueOf } from "./archive-disasters.ts";
 import { SimLocation } from "./backup-location.ts";
 import { EventQueue } from "./events.ts";
 import { SimNetwork } from "./network.ts";
-import { drawOptions, ELECTION_MS } from "./options.ts";
+import { drawOptions, ELECTION_MS, type SimOptions } from "./options.ts";
 import { RareStateCounter } from "./rare-state-counter.ts";
 import { linksWhere } from "./schedule.ts";
 import { leaderOf, SimNode, type SimProcess } from "./sim-node.ts";
@@ -36,7 +36,8 @@ export class ArchiveCluster {
   diverged: SimNode | null = null;
   #mayDiverge: boolean;
 
-  constructor(seed: string) {
+  /** `overrides` replaces options of the nodes that the seed would draw. */
+  constructor(seed: string, overrides: Partial<SimOptions> = {}) {
     const random = new Prng(`${seed}/archive`);
     this.random = random;
     this.settings = {
@@ -51,7 +52,14 @@ export class ArchiveCluster {
     // A diverged leader would spread its state with a snapshot, and then outvote the correct node.
     this.#mayDiverge = random.chance(50);
     const snapshotEntries = this.#mayDiverge ? 10_000 : random.pick([10, 50]);
-    const options = { ...drawOptions(random), ...calm, ...roomy, ...batches, snapshotEntries };
+    const options = {
+      ...drawOptions(random),
+      ...calm,
+      ...roomy,
+      ...batches,
+      snapshotEntries,
+      ...overrides,
+    };
     const [events, sometimes] = [this.events, new RareStateCounter()];
     const network = new SimNetwork(events, new Prng(`${seed}/network`), { options, sometimes });
     const wallClock = (node: SimNode) => this.#wallClockOf(node);
@@ -118,6 +126,7 @@ export class ArchiveCluster {
     const running = () => this.nodes.filter(({ isUp }) => isUp).map(({ id }) => id);
     const archiver = new Archiver({
       source: {
+        id: node.id,
         core: life.raft.core,
         node: life.node,
         store,
@@ -125,6 +134,11 @@ export class ArchiveCluster {
         wal: life.wal,
         mayPeerContinue: async (index) =>
           running().some((id) => (this.archivers.get(id).continuesFrom ?? Infinity) <= index),
+        peerClaims: async () => {
+          await new Promise<void>((resolve) => clock.after(1, resolve));
+          const peers = running().filter((id) => id !== node.id);
+          return peers.flatMap((id) => this.archivers.get(id).uploadClaim ?? []);
+        },
         backups: service.backups,
         rank: () => backupRankOf(node.id, life.node.status().leader, running()),
         voters: () => IDS.length,
