@@ -91,8 +91,10 @@ export class BacklogAge {
   /** Includes the time for which the cluster was down, before any leader has logged its clock. */
   #byOwnWallClock({ index, time }: EntryId): number {
     if (index > this.#inheritedIndex) return UNKNOWN;
-    const { logged } = this.#deps.source.store.times.clocks;
-    const clock = logged.findLast(({ since }) => since <= time) ?? logged[0];
-    return clock === undefined ? UNKNOWN : time + clock.offset - this.#wallOffsetMs;
+    const { clocks } = this.#deps.source.store.times;
+    const clock = clocks.logged.findLast(({ since }) => since <= time) ?? clocks.logged[0];
+    if (clock === undefined) return UNKNOWN;
+    // Either the clock of that time or its later correction may be ahead.
+    return Math.min(time + clock.offset, clocks.timeAt(time) ?? UNKNOWN) - this.#wallOffsetMs;
   }
 }
