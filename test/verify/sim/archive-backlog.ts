@@ -57,12 +57,17 @@ export class BacklogRun extends ArchiveCluster {
 
     this.inject(random.pick(FAULTS));
     await this.pass(FAULT_MS);
-    if (!(await this.catchUp(deadline - events.now)))
+    const hasCaughtUp = await this.catchUp(deadline - events.now);
+    // The guarantee needs a member that has both the backlog and access to the location.
+    const isPossible = this.nodes.some(
+      ({ id }) => !this.snapshotReceivers.has(id) && !location.faults.has(id),
+    );
+    if (!hasCaughtUp && isPossible)
       this.#violate("shrinks", `the archive is still ${this.trueLagMs} ms behind`);
     const ratio = (location.uploadedBytes - uploaded) / (this.storedBytes() - stored);
     if (ratio > 1.5) this.#violate("uploads", `each byte was uploaded ${ratio.toFixed(1)} times`);
     assert(this.violations.size === 0, [...this.violations.values()].join("; "));
-    await this.checkRestore(random.between(3, this.archivedRevision));
+    if (hasCaughtUp) await this.checkRestore(random.between(3, this.archivedRevision));
     await this.checkRestore(this.latestRevision);
   }
 

@@ -31,6 +31,8 @@ export class ArchiveCluster {
   readonly location: SimLocation;
   readonly nodes: readonly SimNode[];
   readonly archivers = new Map<string, Archiver>();
+  /** The nodes whose log a snapshot from the leader has replaced. */
+  readonly snapshotReceivers = new Set<string>();
   readonly clockErrors = new Map<string, number>();
   readonly eras: Era[] = [{ cluster: "abcd", origin: null, startedAt: 0, truth: new Map() }];
   diverged: SimNode | null = null;
@@ -86,7 +88,10 @@ export class ArchiveCluster {
         onEvent: () => {},
         onStart: (node, life) => this.#start(node, life),
         onChange: (node, now) => this.#services.changed(node, now),
-        trace: (line) => line.includes("snapshot") || this.trace(line),
+        trace: (line) => {
+          if (line.includes('"installed"')) this.snapshotReceivers.add(id);
+          if (!line.includes("snapshot")) this.trace(line);
+        },
       });
     });
   }
