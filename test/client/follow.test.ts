@@ -111,7 +111,7 @@ async function track(opening, show = (value) => value) {
   return { followed, seen };
 }
 
-test("followPrefix applies a revision as a whole, also if its stream breaks within it", async () => {
+test("followPrefix applies a whole revision, also if its stream breaks within it", async () => {
   const cluster = new ScriptedCluster();
   const valuesOf = (map) => Array.from(map.values(), ({ value }) => value).join();
   const { followed, seen } = await track(followPrefix(cluster, ""), valuesOf);
@@ -153,7 +153,7 @@ describe("isStale", () => {
     expect([cluster.streams.length, followed.isStale]).toEqual([2, true]);
   });
 
-  test("becomes true within 30 s if the node keeps its stream open, and then recovers", async () => {
+  test("becomes true within 30 s if the stream stays open, and then recovers", async () => {
     const { cluster, followed } = await start();
     cluster.cutOff();
     cluster.write({ k: "new" });
@@ -165,7 +165,7 @@ describe("isStale", () => {
     expect([followed.value, followed.isStale]).toEqual(["new", false]);
   });
 
-  test("is true if reads and streams reach different nodes, as behind a load balancer", async () => {
+  test("is true if a load balancer sends reads and streams to different nodes", async () => {
     const { cluster, followed } = await start();
     cluster.cutOff();
     cluster.onRead.mockReset();

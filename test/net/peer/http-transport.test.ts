@@ -64,7 +64,7 @@ test("messages sent in one event loop turn form one batch", async () => {
   expect(transport.stats().get(n2)?.batches).toBe(1);
 });
 
-test("a peer's headers say whether it reads cluster time, and whether it fences locks", async () => {
+test("a peer's headers say whether it reads cluster time and fences locks", async () => {
   const server = await lab.server();
   let isOld = false;
   const proxy = await lab.raw((near) => {
