@@ -17,6 +17,8 @@ const CLAIM_INTERVALS = { first: 3, substitute: 12 };
 const SLOWDOWN_MAX = 3;
 /** A small upload mostly measures latency, so its duration is scaled by at most this factor. */
 const SCALE_MAX = 16;
+/** A part is tiny below this share of a full one. */
+const TINY_SHARE = 1 / 64;
 /** On a fast link, parts grow until each takes this many intervals, to save round trips. */
 const PART_INTERVALS = 2;
 
@@ -94,11 +96,13 @@ export class UploadClaims {
 
   /** Runs and measures an upload. After a success, the claim stays for the next part. */
   async upload(bytes: number, write: () => Promise<void>): Promise<void> {
-    const { clock } = this.#deps;
+    const { clock, settings } = this.#deps;
     const startedAt = clock.now();
     const last = this.#measured ?? { bytes, ms: 0 };
     this.#waitingSince = null;
-    this.#extend(last.ms * Math.min(Math.max(bytes / last.bytes, 1), SCALE_MAX));
+    // Repeating a tiny part costs less than waiting for an upload that may hang.
+    const isTiny = bytes < partBytesOf(settings) * TINY_SHARE;
+    this.#extend(isTiny ? 0 : last.ms * Math.min(Math.max(bytes / last.bytes, 1), SCALE_MAX));
     try {
       await write();
     } catch (error) {

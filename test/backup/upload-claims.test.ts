@@ -50,6 +50,15 @@ test("a claim lasts longer on a slow link, but still expires", async () => {
   expect(await second.acquire(TAIL, 1)).toBe(true);
 });
 
+test("one slow upload does not extend the claim for a tiny part", async () => {
+  const { first, second, pass } = start();
+  await first.acquire(TAIL, 1);
+  await first.upload(10, () => pass(7));
+  void first.upload(10, () => new Promise(() => {}));
+  await pass(3);
+  expect(await second.acquire(TAIL, 1)).toBe(true);
+});
+
 test("a member waits for only one attempt of a failing peer", async () => {
   const { first, second, pass } = start();
   for (const mayUpload of [false, true]) {
