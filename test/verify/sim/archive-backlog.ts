@@ -51,7 +51,11 @@ export class BacklogRun extends ArchiveCluster {
     const deadline = events.now + 3 * this.trueLagMs + 2 * FAULT_MS;
     const newest = this.truth.size + 1;
     const isUnhindered = location.faults.size === 0;
-    await this.pass(FEW_INTERVALS * settings.partMs + BACKUP_MS);
+    const roundMs = FEW_INTERVALS * settings.partMs + BACKUP_MS;
+    await this.pass(roundMs);
+    // A backup that was already running lacks the last writes. The next follows the backlog's turn.
+    const hasEarlierBackup = this.latestRevision > this.archivedRevision;
+    if (hasEarlierBackup && this.latestRevision < newest) await this.pass(BACKUP_MS);
     if (isStateSmall && isUnhindered && this.latestRevision < newest)
       this.#violate("newest", `revision ${newest} waits behind the backlog`);
 
