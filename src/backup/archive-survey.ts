@@ -84,7 +84,7 @@ export async function viewOf(
   { clock, wallClock }: { readonly clock: Clock; readonly wallClock: () => number },
 ): Promise<View> {
   const surveyedAt = clock.now();
-  const found = await survey(place);
+  const found = await survey(place, before?.survey.damage);
   // A date can only tell an age since the last survey, as it may come from a wrong clock.
   const earliest = before?.surveyedAt ?? Number.NEGATIVE_INFINITY;
   const dated = (at: number) => Math.max(earliest, clock.now() - Math.max(0, wallClock() - at));
@@ -134,7 +134,10 @@ function endOf({ parts, labels }: Pick<Listing, "parts" | "labels">, limit: numb
   return last?.generation === generation ? last : start;
 }
 
-export async function survey(place: ArchivePlace): Promise<Survey> {
+export async function survey(
+  place: ArchivePlace,
+  knownDamage: string | null = null,
+): Promise<Survey> {
   const { target, cluster } = place;
   // A seal is written after its backup, so it is listed first.
   const { labels, seals, starts } = await list(place, AFTER_PARTS);
@@ -152,12 +155,15 @@ export async function survey(place: ArchivePlace): Promise<Survey> {
   const hole = base?.label ? await findHole(place, base.label) : null;
   const [seal] = base === null ? [] : sealsOf(base);
   const stored = byDate(all);
+  // A truncated backup looks whole once its seal is lost too, so only a sealed one ends a damage.
+  const otherDamage = hole ?? (base !== null && seal === undefined ? knownDamage : null);
   return {
     backups,
     base,
     hasOtherRecipients: base !== null && (seal?.recipients ?? "none") !== target.recipients,
     hasHole: hole !== null,
-    damage: lost === undefined ? hole : `${backupName(cluster, lost.at)} is missing or truncated`,
+    damage:
+      lost === undefined ? otherDamage : `${backupName(cluster, lost.at)} is missing or truncated`,
     isBackupPending: later.some(({ at }) => !stored.has(at)),
     isShared: files.length > all.length || starts.some((start) => start.isFork),
   };

@@ -126,6 +126,23 @@ test("an upload that keeps failing does not read the disk again", async () => {
   expect(readAt).not.toHaveBeenCalled();
 });
 
+test("a truncated backup is replaced, also if its seal is lost before the repair", async () => {
+  const run = new BacklogRun("backlog", OPTIONS);
+  run.settings.surveyMs = 500;
+  await run.begin(40_000, true);
+  const { files, faults } = run.location;
+  run.failAll("full");
+  for (const [name, file] of files)
+    if (name.endsWith(".backup")) files.set(name, { ...file, bytes: file.bytes.subarray(0, -1) });
+  await run.runFor(1_000);
+  for (const name of files.keys()) if (name.endsWith(".seal")) files.delete(name);
+  await run.runFor(3_000);
+  faults.clear();
+  run.write();
+  await run.runFor(20_000);
+  await expect(run.checkRestore(run.truth.size + 1)).resolves.toBeUndefined();
+});
+
 async function restartAll(run: BacklogRun, clockErrorMs = 0): Promise<number[]> {
   for (const node of run.nodes) node.stop("kill");
   run.events.after(3_000, () => {
