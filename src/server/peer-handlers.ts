@@ -47,8 +47,8 @@ export function peerHandlers(parts: NodeComponents, target: PeerTarget): PeerHan
       return target.isRunning() ? acceptForward(node, { from, proposals }) : refused();
     },
 
-    async readIndex(_sender, mayLease) {
-      return target.isRunning() ? acceptRead(node, mayLease ? "lease" : "quorum") : refused();
+    async readIndex({ from }, request) {
+      return target.isRunning() ? acceptRead(node, from, request) : refused();
     },
 
     commitIndex: () => node.status().committed,

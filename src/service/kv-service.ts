@@ -60,7 +60,7 @@ export type ServedNode = BackupDeps["node"] &
   ReadBarrierDeps["node"] &
   MembersDeps["node"] &
   WriterDeps["node"] &
-  Pick<RaftNode<KvResult>, "clusterTime">;
+  Pick<RaftNode<KvResult>, "clusterTime" | "forwardedReads">;
 
 export interface KvServiceDeps extends Addresses {
   readonly node: ServedNode;
@@ -174,7 +174,7 @@ export class KvService {
     this.watches = new WatchHub({ store, clock: sliced, lag, limits: watchLimits });
     leaders.update(node.status());
     this.leaderLoss = new LeaderLoss({ ...deps, scheduler, electionMs: limits.electionMs });
-    const readIndexes = readIndexCalls({ ...deps, guard, callTimeoutMs });
+    const readIndexes = readIndexCalls({ ...deps, guard, callTimeoutMs }, deps.node.forwardedReads);
     const readBarrier = new ReadBarrier({ ...deps, readIndexes, lag, load: this.load });
     this.#readBarrier = readBarrier;
     this.readProbe = new ReadProbe({ ...deps, readBarrier });

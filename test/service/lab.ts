@@ -343,10 +343,10 @@ export class Lab {
           (node) => acceptForward(node, { from, proposals }),
           (reply, call) => this.onForwarded(reply, call),
         ),
-      readIndex: (to: NodeId, mayLease: boolean) =>
+      readIndex: (to: NodeId, request) =>
         ask(
           { type: "readIndex", to, proposals: 0 },
-          (node) => acceptRead(node, mayLease ? "lease" : "quorum"),
+          (node) => acceptRead(node, from, request),
           () => Promise.resolve(),
         ),
     };

@@ -16,6 +16,7 @@ import { snapshotBytes } from "../storage/snapshot-format.ts";
 import type { Wal } from "../storage/wal.ts";
 import { toApplyError } from "./apply-error.ts";
 import { CommitRecorder } from "./commit-recorder.ts";
+import { ForwardedReads } from "./forwarded-reads.ts";
 import type { ChunkResponse, SnapshotChunk } from "./incoming-snapshot.ts";
 import { ReadBatches, type ReadDone, type ReadProof } from "./read-batches.ts";
 import type { SavedSnapshot, Snapshots } from "./snapshots.ts";
@@ -84,6 +85,7 @@ export type EntryStatus = "committed" | "lost" | "unknown";
  */
 export class RaftNode<Result> {
   readonly commitRecorder: CommitRecorder;
+  readonly forwardedReads: ForwardedReads;
   private readonly deps: NodeDeps<Result>;
   private readonly waiters: Waiters<Result>;
   private inbox: Input[] = [];
@@ -107,6 +109,12 @@ export class RaftNode<Result> {
     this.waiters = new Waiters(bytesOf, deps.guard, deps.resultsBytesMax);
     this.lastStatus = deps.raft.status(deps.runtime.now());
     this.reads = new ReadBatches(deps);
+    this.forwardedReads = new ForwardedReads({
+      ...deps,
+      enqueue: (input) => this.enqueue(input),
+      wake: () => this.wake(),
+      isRetired: () => this.isRetired,
+    });
     this.ticker = new Ticker({ ...deps, wake: () => this.wake() });
     deps.snapshots.attach((input) => this.enqueue(input));
   }

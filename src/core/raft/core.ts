@@ -86,6 +86,8 @@ export class Core {
   verified: Index = asIndex(0);
   /** The last index that this node has acknowledged, according to the current leader. */
   acknowledged: Index = asIndex(0);
+  /** The highest read index from the current leader. It may arrive before its entries. */
+  readIndex: Index = asIndex(0);
   /** The index of the entry that completed a recovery in this process, or null. */
   recoveredIndex: Index | null = null;
   /** A sample at most `BASELINE_INTERVAL_MS` old, used to detect implausible messages. */
@@ -246,6 +248,7 @@ export class Core {
       this.steppedDown.clear();
       this.verified = asIndex(0);
       this.acknowledged = asIndex(0);
+      this.readIndex = asIndex(0);
     }
     this.term = term;
     this.vote = vote;

@@ -2,6 +2,7 @@
 import { must } from "../../lib/assert.ts";
 import { campaign, onElectionTimeout } from "./candidate.ts";
 import type { Core } from "./core.ts";
+import { commitToReadIndex } from "./follower-reads.ts";
 import type { RaftLog } from "./log.ts";
 import type { MessageOf } from "./message.ts";
 import { isStalledBefore, onTakeoverRequest, pollIfStalled } from "./takeover.ts";
@@ -224,6 +225,7 @@ function conflicts(log: RaftLog, index: Index, term: Term): boolean {
 
 function acknowledge(core: Core, leader: NodeId, matchIndex: Index): void {
   core.verified = asIndex(Math.max(core.verified, matchIndex));
+  commitToReadIndex(core);
   const type = core.recovering === null && core.hasJoined ? "appended" : "appendedNonVoting";
   const watched = core.options.hasWatchers?.() === true && { hasWatchers: true };
   core.sendAfterPersist(leader, { type, matchIndex, ...watched });

@@ -287,9 +287,12 @@ function replicate(core: Core, peer: NodeId, progress: Progress): void {
   const overdue = isOverdue(core, progress);
   if (overdue && progress.mode === "probe") progress.stopWaiting();
   let sent = false;
-  // A slow disk fills the window with small messages. One more in each heartbeat interval lets the
-  // follower apply entries, and so serve reads, without waiting for that disk.
-  while (progress.mayAppend(core.options.window, overdue && !sent)) {
+  const { window } = core.options;
+  // A slow disk fills the window with small messages. Extra ones let the follower apply entries
+  // without waiting for that disk: one in each heartbeat interval, and those that its clients need.
+  const isExtra = (): boolean =>
+    (overdue && !sent) || progress.isUrgent(window, core.log.committed);
+  while (progress.mayAppend(window, isExtra())) {
     const pending = progress.nextIndex <= core.log.lastIndex;
     if (!pending && progress.mode === "replicate") break;
     if (!sendAppend(core, peer, progress)) return;

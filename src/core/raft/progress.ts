@@ -20,6 +20,12 @@ import { asIndex, type Index } from "./types.ts";
 export type ProgressMode = "probe" | "replicate" | "snapshot";
 
 /**
+ * How many times the window's limit on messages applies while the follower's clients wait for
+ * entries. Each unacknowledged message takes memory on a follower whose disk hangs.
+ */
+const AWAITED_WINDOWS = 16;
+
+/**
  * Invariants: `ackedIndex <= matchIndex < nextIndex`; `inflight` is empty except in `replicate`.
  */
 export class Progress {
@@ -103,6 +109,12 @@ export class Progress {
       case "snapshot":
         return false;
     }
+  }
+
+  /** Whether committed entries must be sent despite a full window, because clients await them. */
+  isUrgent(window: Window, committed: Index): boolean {
+    const isAwaited = this.nextIndex <= Math.min(this.commitAwaited, committed);
+    return isAwaited && this.inflight.length < AWAITED_WINDOWS * window.messages;
   }
 
   noteCommitSent(commit: Index, now: Millis): void {

@@ -19,6 +19,7 @@ import {
   onTimeoutNow,
   onVote,
 } from "./follower.ts";
+import { onReadIndex } from "./follower-reads.ts";
 import {
   awaitCommit,
   snapshotRetentionIndex,
@@ -95,6 +96,8 @@ export class Raft {
       case "reachable":
         if (core.role.kind === "leader") onReachable(core, core.role, input.peer);
         return;
+      case "readIndex":
+        return onReadIndex(core, input.term, input.index);
       case "snapshotSent":
         if (core.role.kind === "leader") onSnapshotSent(core, core.role, input);
         return;

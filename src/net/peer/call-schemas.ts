@@ -48,6 +48,14 @@ export const forwardReply = tuple(
   variants({ taken: fields({ term, positions: list(position, FORWARD_COUNT_MAX) }), refused }),
 );
 
+/** Only a peer that sends READ_CONFIRMATION_HEADER accepts the confirmation. */
+export const readIndexRequest = tuple(
+  fields({
+    mayLease: bool,
+    confirmation: wire.optionalLast(tuple(fields({ term, epoch: index }))),
+  }),
+);
+
 /**
  * `confirmed`: a state that has applied `index` has everything that was committed before the call.
  * `byLease`: this relies on the leader's lease, and so on the bound on clock drift.

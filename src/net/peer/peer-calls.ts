@@ -8,6 +8,7 @@ import {
   KIB,
   MESSAGES_BODY_BYTES_MAX,
   MESSAGES_FRAME,
+  READ_CONFIRMATION_HEADER,
   SNAPSHOT_CHUNK_BYTES_MAX,
 } from "./protocol.ts";
 import { reportReply } from "./report-codec.ts";
@@ -32,6 +33,11 @@ export interface PeerCall<Request = unknown, Reply = unknown> {
   readonly reply: {
     encode(this: void, reply: Reply): Uint8Array;
     decode(this: void, body: Uint8Array): Reply;
+  };
+  /** A later addition to the request. It is sent only on a stream whose peer has sent `header`. */
+  readonly extension?: {
+    readonly header: string;
+    without(request: Request): Request;
   };
   /** Whether the reply is valid for this request. */
   fits?(request: Request, reply: Reply): boolean;
@@ -60,13 +66,17 @@ export const PEER_CALLS = {
     reply: checksummed(schemas.forwardReply),
     fits: ({ length }, reply) => reply.type === "refused" || reply.positions.length === length,
   }),
-  /** Asks the leader for a read index. The request is true if the leader's lease is enough. */
+  /** Asks the leader for a read index. */
   readIndex: call({
     path: "/raft/v1/read-index",
     bytesMax: KIB,
     frame: 2,
-    request: flag,
+    request: checksummed(schemas.readIndexRequest),
     reply: checksummed(schemas.readIndexReply),
+    extension: {
+      header: READ_CONFIRMATION_HEADER,
+      without: ({ mayLease }) => ({ mayLease, confirmation: undefined }),
+    },
   }),
   /** Asks a member for the digests of its state, and sends the majority's earlier ones. */
   digest: call({

@@ -97,13 +97,13 @@ export class PeerLink {
   readonly url: string;
   /** How long the peer takes to read what was sent, and to respond. */
   readonly roundTrips = new Histogram(ROUND_TRIP_FIRST_BUCKET_MS);
-  /** Whether the peer sent TIMES_HEADER for the latest stream. */
-  readsTimes = false;
   /** Whether the peer sent LOCK_FENCE_HEADER with its last response; null before any. */
   fencesLocks: boolean | null = null;
   readonly #options: PeerLinkOptions;
   readonly #connections = new Set<Dispatcher>();
   #stream: PeerStream | null = null;
+  /** The peer's response headers for the latest stream, which name the extensions that it reads. */
+  #streamHeaders: PostReply["headers"] = {};
   /** The identity that this node had when the stream was opened. */
   #streamIdentity: Pick<Identity, "incarnation" | "since"> | null = null;
   #refusal: RefusalCode | null = null;
@@ -123,6 +123,11 @@ export class PeerLink {
   /** The newest format that the peer can read, from its last response; null before any response. */
   get format(): number | null {
     return this.#format;
+  }
+
+  /** Whether the peer sent TIMES_HEADER for the latest stream. */
+  get readsTimes(): boolean {
+    return TIMES_HEADER in this.#streamHeaders;
   }
 
   /**
@@ -180,7 +185,7 @@ export class PeerLink {
     const { socket, headers: granted } = await this.#send(STREAM_PATH, (headers) =>
       upgrade(connection, { path: STREAM_PATH, headers, protocol: STREAM_PROTOCOL, timeoutMs }),
     );
-    this.readsTimes = TIMES_HEADER in granted;
+    this.#streamHeaders = granted;
     if (socket === null) return null;
     this.#stream = new PeerStream({ socket, timeoutMs, roundTrips: this.roundTrips, onLost });
     this.#streamIdentity = { incarnation, since };
@@ -193,7 +198,7 @@ export class PeerLink {
     { call, request, timeoutMs }: PeerRequest<Request, Reply>,
   ): Promise<Reply> {
     const { path, frame } = call;
-    const body = call.request.encode(request);
+    const body = call.request.encode(this.#compatible(call, request));
     const stream = this.#stream;
     const isSmall = frame !== undefined && body.length <= STREAMED_CALL_BYTES_MAX;
     const response = await (isSmall && stream?.isClosed === false
@@ -207,6 +212,13 @@ export class PeerLink {
       if (!(cause instanceof MalformedError)) throw cause;
       throw new PeerCallError(this.peer, "there is no valid reply", { sent: true, cause });
     }
+  }
+
+  /** Without an open stream, the peer may have restarted with an older release. */
+  #compatible<Request>({ extension }: PeerCall<Request>, request: Request): Request {
+    if (extension === undefined) return request;
+    const isRead = this.#stream?.isClosed === false && extension.header in this.#streamHeaders;
+    return isRead ? request : extension.without(request);
   }
 
   /** Resolves to the body of a successful response. Rejects with PeerCallError. */

@@ -16,6 +16,11 @@ export const STREAM_PROTOCOL = "quorate-frames";
  */
 export const TIMES_HEADER = "quorate-times";
 /**
+ * A node sends this header when it accepts a stream, if it reads the confirmation in a request for
+ * a read index. Releases before 0.9.0 would reject such a request.
+ */
+export const READ_CONFIRMATION_HEADER = "quorate-read-confirmation";
+/**
  * A node sends this header with each response, if it puts the key again when etcd's `Lock` or
  * `Campaign` is retried (src/etcd/api/queue-entry.ts). Releases before 0.9.0 do not.
  */

@@ -13,6 +13,7 @@ import {
   FORMAT_HEADER,
   LOCK_FENCE_HEADER,
   PING,
+  READ_CONFIRMATION_HEADER,
   REFUSED,
   STREAM_PATH,
   STREAM_PROTOCOL,
@@ -83,7 +84,7 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     reply.raw.detachSocket(socket);
     socket.write(
       `HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\n${TIMES_HEADER}: 1\r\n` +
-        `${LOCK_FENCE_HEADER}: 1\r\n` +
+        `${LOCK_FENCE_HEADER}: 1\r\n${READ_CONFIRMATION_HEADER}: 1\r\n` +
         `upgrade: ${STREAM_PROTOCOL}\r\n${FORMAT_HEADER}: ${options.format}\r\n\r\n`,
     );
     const stream = new ServedStream(socket, sender, options);

@@ -3,6 +3,7 @@ import { assert, must } from "../../lib/assert.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Guard } from "../../lib/guard.ts";
 import { TransientSet } from "../../lib/transient-map.ts";
+import type { ForwardedReads } from "../../core/driver/forwarded-reads.ts";
 import type { ReadProof } from "../../core/driver/read-batches.ts";
 import type { ProposalRefusal } from "../../core/raft/message.ts";
 import type { Index, NodeId, Position } from "../../core/raft/types.ts";
@@ -176,7 +177,10 @@ export interface ReadIndex {
 }
 
 /** Fetches read indexes. Each request names the weakest proof of leadership that it accepts. */
-export function readIndexCalls(deps: LeaderCallsDeps): LeaderCalls<ReadProof, ReadIndex> {
+export function readIndexCalls(
+  deps: LeaderCallsDeps,
+  reads: Pick<ForwardedReads, "request" | "onResponse">,
+): LeaderCalls<ReadProof, ReadIndex> {
   return new LeaderCalls<ReadProof, ReadIndex>(deps, {
     callsMax: 16,
     immediateCalls: 1,
@@ -186,9 +190,10 @@ export function readIndexCalls(deps: LeaderCallsDeps): LeaderCalls<ReadProof, Re
     async call(leader, wanted) {
       // If any read in the batch needs a quorum, the whole batch uses one.
       const mayLease = wanted.every((proof) => proof === "lease");
-      const call = deps.calls.readIndex(leader, mayLease, deps.callTimeoutMs);
+      const call = deps.calls.readIndex(leader, reads.request(mayLease), deps.callTimeoutMs);
       const reply = await call.catch(asCallError);
       const isConfirmed = !(reply instanceof PeerCallError) && reply.type === "confirmed";
+      if (isConfirmed) reads.onResponse(reply.term, reply.index);
       const index = isConfirmed ? reply.index : null;
       const proof = isConfirmed && reply.byLease ? "lease" : "quorum";
       return wanted.map(() => ({ index, proof }));

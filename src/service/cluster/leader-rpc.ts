@@ -1,7 +1,8 @@
 /** The leader's handlers for client requests that other nodes forward to it. */
 import { validateForwardedCommand } from "../../core/kv/commands/command.ts";
 import type { RaftNode } from "../../core/driver/node.ts";
-import type { ReadProof } from "../../core/driver/read-batches.ts";
+import type { ReadIndexRequest } from "../../core/driver/forwarded-reads.ts";
+import type { ReadDone } from "../../core/driver/read-batches.ts";
 import { isMemberAfterChange } from "../../core/raft/membership.ts";
 import type { ProposalRefusal } from "../../core/raft/message.ts";
 import { asIndex, type NodeId } from "../../core/raft/types.ts";
@@ -15,7 +16,14 @@ import type {
 
 export type LeaderNode = Pick<
   RaftNode<unknown>,
-  "submit" | "awaitCommit" | "readIndex" | "status" | "currentMembers" | "change" | "transfer"
+  | "submit"
+  | "awaitCommit"
+  | "readIndex"
+  | "forwardedReads"
+  | "status"
+  | "currentMembers"
+  | "change"
+  | "transfer"
 >;
 
 /** Proposals from the clients of another node. */
@@ -49,17 +57,22 @@ export async function acceptForward(
   });
 }
 
-/**
- * Resolves when this node has confirmed its leadership, or has lost it. `wanted` is the weakest
- * proof that the reader accepts.
- */
-export function acceptRead(node: LeaderNode, wanted: ReadProof): Promise<ReadIndexReply> {
+/** Resolves when this node has confirmed its leadership, or has lost it. */
+export function acceptRead(
+  node: LeaderNode,
+  from: NodeId,
+  request: ReadIndexRequest,
+): Promise<ReadIndexReply> {
   return new Promise((resolve) => {
-    node.readIndex((index, proof) => {
+    const respond: ReadDone = (index, proof) => {
       if (index === null) return resolve(refused(node, "not_leader"));
+      node.forwardedReads.onGranted(from, index);
       const { term } = node.status();
       resolve({ type: "confirmed", term, index, byLease: proof === "lease" });
-    }, wanted);
+    };
+    const confirmed = node.forwardedReads.confirm(from, request);
+    if (confirmed === null) node.readIndex(respond, request.mayLease ? "lease" : "quorum");
+    else respond(confirmed, "quorum");
   });
 }
 

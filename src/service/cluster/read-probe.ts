@@ -15,7 +15,7 @@ export interface ReadProbeDeps {
 }
 
 const INTERVAL_MS = 500;
-/** The interval while the probe passes under the same leader. Each probe takes four messages. */
+/** The interval while the probe passes under the same leader. */
 const PASSING_INTERVAL_MS = 2_000;
 /**
  * After a failure, this many reads in a row must each succeed in half the time. A node at the limit

@@ -4,7 +4,8 @@
  *
  * A term has one leader (I1). All nodes apply the same entry at an index (I5). Every applied entry
  * is durable on a quorum (I6). Acknowledgements, votes and vote requests are sent only once the
- * state that they promise is durable (I7, I8).
+ * state that they promise is durable (I7, I8). A read index covers every entry that any node had
+ * applied when the read arrived (I13).
  */
 import { assert } from "../../../src/lib/assert.ts";
 import type { Entry } from "../../../src/core/raft/entry.ts";
@@ -17,6 +18,7 @@ import type { ScriptDisk } from "./script-disk.ts";
 export class Oracle {
   private readonly leaders = new Map<Term, NodeId>();
   private readonly applied = new Map<Index, Entry>();
+  private readonly appliedBeforeRead = new Map<string, number>();
   private readonly disks: ReadonlyMap<NodeId, ScriptDisk>;
 
   constructor(disks: ReadonlyMap<NodeId, ScriptDisk>) {
@@ -57,6 +59,15 @@ export class Oracle {
       quorumReached(config, holds) === 1,
       () => `${index}@${term} is not on the disks of a quorum`,
     );
+  }
+
+  sawReadArrive(name: string): void {
+    this.appliedBeforeRead.set(name, Math.max(0, ...this.applied.keys()));
+  }
+
+  sawReadIndex(name: string, index: Index): void {
+    const applied = this.appliedBeforeRead.get(name);
+    assert(index >= applied, () => `stale read: ${name} got index ${index}, and misses ${applied}`);
   }
 
   /** Called when a node sends a message. */

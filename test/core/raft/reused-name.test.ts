@@ -7,6 +7,7 @@ import { expect, test } from "vitest";
 import { Prng } from "../../support/prng.ts";
 import { configurationOf, encodeConfiguration } from "../../../src/core/raft/membership.ts";
 import { type Entry, makeEntry } from "../../../src/core/raft/entry.ts";
+import { readConfirmation } from "../../../src/core/raft/follower-reads.ts";
 import type { MessageBody, Message } from "../../../src/core/raft/message.ts";
 import { Raft } from "../../../src/core/raft/raft.ts";
 import type { SavedState } from "../../../src/core/raft/options.ts";
@@ -97,6 +98,14 @@ test("a joining node acknowledges nothing before its log reaches the entry that 
   expect(deliver(raft, heartbeat, 40)).toMatchObject([{ type: "appendedNonVoting" }]);
   expect(deliver(raft, append(4, 4), 50)).toMatchObject([{ type: "appended", matchIndex: 4 }]);
   expect(deliver(raft, heartbeat, 60)).toMatchObject([{ type: "heartbeatResponse", readSeq: 7 }]);
+});
+
+test("a joining node confirms no read before its log reaches the entry that added it", () => {
+  const raft = joining();
+  deliver(raft, append(1, 3), 10);
+  expect(readConfirmation(raft.core)).toBeNull();
+  deliver(raft, append(4, 4), 20);
+  expect(readConfirmation(raft.core)).toEqual({ term: 2, epoch: SINCE });
 });
 
 test("a joining node does not vote or campaign as a former voter of the same name", () => {

@@ -254,6 +254,7 @@ export class ScriptNode {
       report(`apply ${ready.committed.map((entry) => entry.index + showContent(entry)).join()}`);
     }
     for (const { token, index } of ready.reads) {
+      this.world.oracle.sawReadIndex(this.world.readName(token), index);
       report(`read ${this.world.readName(token)} at ${index}`);
     }
     for (const token of ready.readsLost) report(`lost ${this.world.readName(token)}`);

@@ -35,6 +35,7 @@ import {
 } from "./notation.ts";
 import { Oracle } from "./oracle.ts";
 import { ScriptDisk } from "./script-disk.ts";
+import { ScriptReads } from "./script-reads.ts";
 
 /** n1 times out first, then n2, and so on. */
 const JITTER_STEP_MS = 30;
@@ -81,6 +82,7 @@ class Script implements ScriptContext {
   private readonly network = new Network(this.machines);
   readonly oracle = new Oracle(this.disks);
   private readonly reads: string[] = [];
+  private readonly requests = new ScriptReads(this);
   private out: string[] = [];
 
   private readonly commands: Readonly<Record<string, (line: Line) => void>> = {
@@ -93,6 +95,11 @@ class Script implements ScriptContext {
     elect: ({ words: [who] }) => this.elect(this.node(who)),
     propose: ({ words: [who, ...data] }) => this.propose(this.node(who), data),
     read: ({ words: [who, ...names] }) => this.read(this.node(who), names),
+    ask: ({ words: [who, name] }) => this.requests.ask(this.node(who), name),
+    grant: ({ words: [who, name] }) => this.requests.grant(this.node(who), name),
+    respond: ({ words: [name] }) => this.requests.respond(name),
+    readindex: ({ words: [who, at] }) =>
+      this.node(who).step({ type: "readIndex", ...parsePosition(at) }),
     change: ({ words: [who, ...changes] }) => this.change(this.node(who), changes),
     transfer: ({ words: [who, target] }) => this.transfer(this.node(who), target),
     deliver: ({ words }) => this.deliver(words),
@@ -350,6 +357,7 @@ class Script implements ScriptContext {
   private read(machine: ScriptNode, names: readonly string[]): void {
     machine.act((raft) => {
       for (const name of names) {
+        this.oracle.sawReadArrive(name);
         const lease = this.options.leaseMs > 0 ? { now: machine.now } : null;
         const taken = raft.read(this.reads.push(name) - 1, lease);
         if (!taken) this.print(`${machine.id} refuses: not_leader`);

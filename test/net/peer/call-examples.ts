@@ -60,7 +60,11 @@ export const CALL_EXAMPLES = {
     reply: [{ type: "taken", term, positions }, ...refusals],
   },
   readIndex: {
-    request: [false, true],
+    request: [
+      { mayLease: false, confirmation: undefined },
+      { mayLease: true, confirmation: undefined },
+      { mayLease: false, confirmation: { term, epoch: 12 } },
+    ],
     reply: [
       { type: "confirmed", term, index: large, byLease: false },
       { type: "confirmed", term, index: 1, byLease: true },

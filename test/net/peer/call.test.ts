@@ -73,23 +73,23 @@ describe("replies", () => {
     const server = await lab.server({ handlers: { forward: answer, readIndex: answer } });
     const { calls } = connected(server.url);
     expect(await calls.forward(n2, put, LONG_TIMEOUT_MS)).toEqual(refused);
-    expect(await calls.readIndex(n2, false, LONG_TIMEOUT_MS)).toEqual(refused);
+    expect(await calls.readIndex(n2, { mayLease: false }, LONG_TIMEOUT_MS)).toEqual(refused);
   });
 
   test("readIndex uses the lease only if the caller allows it", async () => {
     const server = await lab.server({
       handlers: {
-        readIndex: (_from, mayLease) =>
+        readIndex: (_from, { mayLease }) =>
           Promise.resolve({ type: "confirmed", term, index: 12 as Index, byLease: mayLease }),
       },
     });
     const { calls } = connected(server.url);
     const confirmed = { type: "confirmed", term, index: 12 };
-    expect(await calls.readIndex(n2, false, LONG_TIMEOUT_MS)).toEqual({
+    expect(await calls.readIndex(n2, { mayLease: false }, LONG_TIMEOUT_MS)).toEqual({
       ...confirmed,
       byLease: false,
     });
-    const leased = await calls.readIndex(n2, true, LONG_TIMEOUT_MS);
+    const leased = await calls.readIndex(n2, { mayLease: true }, LONG_TIMEOUT_MS);
     expect(leased).toEqual({ ...confirmed, byLease: true });
   });
 
@@ -199,7 +199,9 @@ describe("a call fails with sent: false when", () => {
     const server = await lab.server();
     const transport = connected(server.url);
     await transport.close();
-    expect(await failure(transport.calls.readIndex(n2, false, LONG_TIMEOUT_MS))).toMatchObject({
+    expect(
+      await failure(transport.calls.readIndex(n2, { mayLease: false }, LONG_TIMEOUT_MS)),
+    ).toMatchObject({
       sent: false,
     });
   });
@@ -238,7 +240,7 @@ describe("a call fails with sent: false when", () => {
       connections += 1;
     });
     const { calls } = connected(server.url, { limits: { callConnectionsMax: 1 } });
-    const first = calls.readIndex(n2, false, 10_000);
+    const first = calls.readIndex(n2, { mayLease: false }, 10_000);
     await until("the first call is in flight", () => asked === 1);
     expect(await failure(calls.forward(n2, put, 20))).toMatchObject({ sent: false });
     answer();

@@ -64,23 +64,31 @@ test("messages sent in one event loop turn form one batch", async () => {
   expect(transport.stats().get(n2)?.batches).toBe(1);
 });
 
-test("a peer's headers say whether it reads cluster time and fences locks", async () => {
-  const server = await lab.server();
+test("a peer's headers say which extensions of the protocol it supports", async () => {
+  const readIndex = vi.fn(async () => ({ type: "confirmed", term: 7, index: 1, byLease: false }));
+  const server = await lab.server({ handlers: { readIndex } });
+  const extensions = /quorate-(times|lock-fence|read-confirmation): 1\r\n/g;
   let isOld = false;
   const proxy = await lab.raw((near) => {
     const far = connect(server.port, "127.0.0.1").on("error", () => {});
     near.on("close", () => far.destroy()).pipe(far);
     far.setEncoding("latin1").on("data", (text: string) => {
-      near.write(isOld ? text.replace(/quorate-(times|lock-fence): 1\r\n/g, "") : text, "latin1");
+      near.write(isOld ? text.replace(extensions, "") : text, "latin1");
     });
   });
   const { transport } = lab.transport();
   transport.setPeers(new Map([[n2, proxy.url]]));
   expect(transport.readsTimes(n2)).toBe(false);
   expect(transport.fencesLocks(n2)).toBeNull();
+  const confirmation = { term: 7, epoch: 3 };
+  const receivedConfirmation = async () => {
+    await transport.calls.readIndex(n2, { mayLease: false, confirmation }, 10_000);
+    return readIndex.mock.lastCall[1].confirmation;
+  };
   for (isOld of [false, true, false]) {
     for (const socket of proxy.sockets) socket.destroy();
     await until("the stream is closed", () => !transport.stats().get(n2).isConnected);
+    expect(await receivedConfirmation()).toBeUndefined();
     // The first message opens the stream, and the second finds it open.
     for (const time of [5, 6]) {
       transport.send(n2, [{ ...heartbeatOf(0, 1), time }]);
@@ -89,6 +97,7 @@ test("a peer's headers say whether it reads cluster time and fences locks", asyn
     }
     expect(transport.readsTimes(n2)).toBe(!isOld);
     expect(transport.fencesLocks(n2)).toBe(!isOld);
+    expect(await receivedConfirmation()).toEqual(isOld ? undefined : confirmation);
   }
 });
 
@@ -358,7 +367,7 @@ describe("addresses", () => {
     });
     const { transport } = lab.transport();
     transport.setPeers(new Map([[n2, server.url]]));
-    const called = transport.calls.readIndex(n2, false, 10_000);
+    const called = transport.calls.readIndex(n2, { mayLease: false }, 10_000);
     await until("asked", () => isAsked.mock.calls.length === 1);
     transport.setPeers(next());
     answer();
@@ -371,7 +380,9 @@ describe("addresses", () => {
     const hung = await lab.hung();
     const { transport } = lab.transport();
     transport.setPeers(new Map([[n2, hung.url]]));
-    const called = transport.calls.readIndex(n2, false, 60_000).catch((error: unknown) => error);
+    const called = transport.calls
+      .readIndex(n2, { mayLease: false }, 60_000)
+      .catch((error: unknown) => error);
     await until("asked", () => hung.sockets.length === 1);
     transport.setPeers(new Map());
     await transport.close();

@@ -70,6 +70,7 @@ describe("invalid bodies", () => {
     ["an empty request with a field", read(hello.request)(1)],
     ["a flag that is missing", read(readIndex.request)()],
     ["a number for a flag", read(readIndex.request)(1)],
+    ["a confirmation without an epoch", read(readIndex.request)(false, [7])],
     ["a chunk beyond the end of the file", chunk(7, "s", 10, 9, key)],
     ["an empty chunk", chunk(7, "s", 10, 9, new Uint8Array())],
     ["a chunk that is too large", chunk(7, "s", 2 ** 30, 0, new Uint8Array(2 ** 20 + 1))],

@@ -55,12 +55,14 @@ describe.each(ALL_CALLS)("the %s call", (name, { path, frame }) => {
 test("an exception in the admission check fails the request, or closes the stream", async () => {
   const admit = vi.fn(() => "yes").mockImplementationOnce(throwing);
   const { server, transport, onError, onUnreachable } = await connected({ admission: { admit } });
-  await expect(transport.calls.readIndex(n2, false, 10_000)).rejects.toThrow("500");
+  await expect(transport.calls.readIndex(n2, { mayLease: false }, 10_000)).rejects.toThrow("500");
   transport.send(n2, [heartbeatOf(1, 1)]);
   await until("a stream is open", () => server.received.length === 1);
   admit.mockImplementationOnce(throwing);
   transport.send(n2, [heartbeatOf(2, 2)]);
   await until("the stream is closed", () => onUnreachable.mock.calls.length > 0);
-  expect(await transport.calls.readIndex(n2, false, 10_000)).toMatchObject({ type: "confirmed" });
+  expect(await transport.calls.readIndex(n2, { mayLease: false }, 10_000)).toMatchObject({
+    type: "confirmed",
+  });
   expect(onError.mock.calls.map(([error]) => error)).toEqual([bug, bug]);
 });

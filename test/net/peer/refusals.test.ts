@@ -169,9 +169,9 @@ describe("the transport", () => {
     transport.setPeers(new Map([[n2, server.url]]));
     for (let i = 0; i < 3; i++) {
       await transport.calls.hello(n2, null, LONG_TIMEOUT_MS);
-      await expect(transport.calls.readIndex(n2, false, LONG_TIMEOUT_MS)).rejects.toThrow(
-        "does not know n1",
-      );
+      await expect(
+        transport.calls.readIndex(n2, { mayLease: false }, LONG_TIMEOUT_MS),
+      ).rejects.toThrow("does not know n1");
     }
     expect(onRefused).toHaveBeenCalledTimes(1);
   });

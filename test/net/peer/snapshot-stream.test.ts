@@ -295,7 +295,7 @@ test("other calls succeed while a snapshot transfer hangs", async () => {
   const { transport, send } = sender(server.url);
   const done = send();
   await until("a chunk is in flight", () => server.posts === 1);
-  expect(await transport.calls.readIndex(n2, false, LONG_TIMEOUT_MS)).toMatchObject({
+  expect(await transport.calls.readIndex(n2, { mayLease: false }, LONG_TIMEOUT_MS)).toMatchObject({
     type: "confirmed",
   });
   expect(done).not.toHaveBeenCalled();

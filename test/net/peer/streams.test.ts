@@ -42,7 +42,7 @@ describe("a peer stream carries", () => {
     const { calls } = transport;
     const replies = await Promise.all([
       calls.forward(n2, put, LONG_TIMEOUT_MS),
-      calls.readIndex(n2, false, LONG_TIMEOUT_MS),
+      calls.readIndex(n2, { mayLease: false }, LONG_TIMEOUT_MS),
       calls.forward(n2, put, LONG_TIMEOUT_MS),
     ]);
     expect(replies.map(({ type }) => type)).toEqual(["taken", "confirmed", "taken"]);
@@ -111,7 +111,7 @@ describe("a peer stream ends", () => {
     const closed = server.app.close();
     // The peer refuses calls once it has begun to close.
     const refusal = (): Promise<unknown> =>
-      transport.calls.readIndex(n2, false, 10_000).then(refusal);
+      transport.calls.readIndex(n2, { mayLease: false }, 10_000).then(refusal);
     expect(await failure(refusal())).toMatchObject({ sent: false });
     expect(await failure(transport.calls.forward(n2, put, 10_000))).toMatchObject({ sent: false });
     const reply: ForwardReply = { type: "refused", reason: "busy", leader: n2, term: 1 as Term };

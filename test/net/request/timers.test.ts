@@ -56,7 +56,8 @@ test("a call to the leader that throws is reported, and does not block the next"
   leaders.update({ term: 1, role: "follower", leader: "n2" });
   const readIndex = vi.fn(async () => ({ type: "confirmed", index: 7 }));
   readIndex.mockImplementationOnce(bug);
-  const calls = readIndexCalls({ calls: { readIndex }, leaders, clock: nodeClock, guard });
+  const reads = { request: (mayLease) => ({ mayLease }), onResponse: () => {} };
+  const calls = readIndexCalls({ calls: { readIndex }, leaders, clock: nodeClock, guard }, reads);
   calls.submit("quorum", () => {});
   await eventually(() => expect(reported).toEqual([BUG]));
   expect(await new Promise((done) => calls.submit("quorum", done))).toMatchObject({ index: 7 });

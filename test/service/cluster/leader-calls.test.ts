@@ -18,22 +18,34 @@ function follower(create) {
   const leaders = new LeaderWatch("n1");
   leaders.update({ term: 1, role: "follower", leader: "n2" });
   const sent = [];
-  const call = () => new Promise((respond) => sent.push({ at: events.now, respond }));
-  const calls = create({ calls: { forward: call, readIndex: call }, leaders, clock, guard });
+  const call = (_leader, request) =>
+    new Promise((respond) => sent.push({ at: events.now, request, respond }));
+  const reads = { request: () => ({ builtAt: events.now }), onResponse: () => {} };
+  const calls = create({ calls: { forward: call, readIndex: call }, leaders, clock, guard }, reads);
   const replies = [];
   const submitAt = (times, request) => {
     for (const ms of times) events.after(ms, () => calls.submit(request, (it) => replies.push(it)));
     while (events.step());
   };
-  return { sent, replies, submitAt };
+  return { calls, sent, replies, submitAt };
 }
 
 test("a ReadIndex request neither waits for an earlier call nor reuses its result", async () => {
   const { sent, replies, submitAt } = follower(readIndexCalls);
   submitAt([0, 0.5, 1, 10], "quorum");
   expect(sent.map(({ at }) => at)).toEqual([0, 2, 10]);
+  expect(sent.map(({ request }) => request.builtAt)).toEqual([0, 2, 10]);
   for (const [index, { respond }] of sent.entries()) respond({ type: "confirmed", index });
   await expect.poll(() => replies.map(({ index }) => index)).toEqual([0, 1, 1, 2]);
+});
+
+test("a response does not serve a read that is still queued", async () => {
+  const { calls, sent, replies, submitAt } = follower(readIndexCalls);
+  submitAt([0], "quorum");
+  calls.submit("quorum", (reply) => replies.push(reply));
+  sent[0].respond({ type: "confirmed", index: 1 });
+  await expect.poll(() => sent).toHaveLength(2);
+  expect(replies).toHaveLength(1);
 });
 
 test("a follower forwards two calls at once, and up to eight after a delay", () => {

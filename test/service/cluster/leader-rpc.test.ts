@@ -42,7 +42,9 @@ test("a follower rejects a forwarded request, and names the leader", async () =>
   const { term } = follower.node.status();
   const refused = { type: "refused", reason: "not_leader", leader: leader.id, term };
   expect(await acceptForward(follower.node, forwarded(proposal("1")))).toEqual(refused);
-  expect(await acceptRead(follower.node, "quorum")).toEqual(refused);
+  expect(
+    await acceptRead(follower.node, leader.id, leader.node.forwardedReads.request(false)),
+  ).toEqual(refused);
   expect(lab.calls.filter(({ type }) => type === "forward")).toEqual([]);
   expect(leader.store.get(keyFor("k"))).toBeNull();
 });
@@ -61,5 +63,6 @@ test("the read index is the leader's commit index", async () => {
   expect(write.ok).toBe(true);
   const { term, committed } = leader.node.status();
   const confirmed = { type: "confirmed", term, index: committed, byLease: false };
-  expect(await acceptRead(leader.node, "quorum")).toEqual(confirmed);
+  for (const request of [{ mayLease: false }, follower.node.forwardedReads.request(false)])
+    expect(await acceptRead(leader.node, follower.id, request)).toEqual(confirmed);
 });

@@ -7,6 +7,7 @@ import { divergence } from "./catalogue/divergence.ts";
 import { recoveringNodes } from "./catalogue/recovering.ts";
 import { elections } from "./catalogue/elections.ts";
 import { etcd } from "./catalogue/etcd.ts";
+import { followerReads } from "./catalogue/follower-reads.ts";
 import { leadership } from "./catalogue/leadership.ts";
 import { liveness } from "./catalogue/liveness.ts";
 import { members } from "./catalogue/members.ts";
@@ -37,6 +38,7 @@ export const catalogue: readonly Mutation[] = [
   ...slowDisks,
   ...liveness,
   ...replication,
+  ...followerReads,
   ...members,
   ...leadership,
   ...unauthenticatedPeers,

@@ -22,7 +22,7 @@ import { DivergenceCheck } from "../../../src/service/cluster/divergence.ts";
 import type { ConsistencyCheck } from "../../../src/service/cluster/consistency-check.ts";
 import { KvService, type KvServiceDeps, type ServedNode } from "../../../src/service/kv-service.ts";
 import { LeaderWatch } from "../../../src/service/cluster/leader-watch.ts";
-import type { PeerCalls } from "../../../src/net/peer/peer-calls.ts";
+import { PEER_CALLS, type PeerCalls } from "../../../src/net/peer/peer-calls.ts";
 import { PeerCallError } from "../../../src/net/peer/peer-link.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimNetwork } from "./network.ts";
@@ -154,6 +154,7 @@ export class SimServices {
           this.settles((outcome) => done(outcome)),
         ),
       readIndex: (done, proof) => node.readIndex(this.settles(done), proof),
+      forwardedReads: node.forwardedReads,
       whenReached: (index, done) => node.whenReached(index, this.settles(done)),
       change: (changes, taken) => node.change(changes, this.settles(taken)),
       transfer: (target, begun) => node.transfer(target, this.settles(begun)),
@@ -199,8 +200,12 @@ export class SimServices {
     return {
       forward: (peer, proposals, timeoutMs) =>
         call(peer, timeoutMs, (asked) => acceptForward(asked, { from: node.id, proposals })),
-      readIndex: (peer, mayLease, timeoutMs) =>
-        call(peer, timeoutMs, (asked) => acceptRead(asked, mayLease ? "lease" : "quorum")),
+      readIndex: (peer, request, timeoutMs) => {
+        const isOld = [node.id, peer].some((id) => this.deps.network.oldNodes.has(id));
+        const sent = isOld ? PEER_CALLS.readIndex.extension.without(request) : request;
+        const ask = (asked: LeaderNode) => acceptRead(asked, node.id, sent);
+        return this.call({ node, generation, peer, timeoutMs, ask, mayRepeat: true });
+      },
       members: (peer, request, timeoutMs) =>
         call(peer, timeoutMs, (asked) =>
           acceptMembershipRequest(asked, { from: node.id, request }),
@@ -217,8 +222,9 @@ export class SimServices {
     };
   }
 
-  /** A peer call is never duplicated, but its request or response may be lost. */
-  private call<Reply>({ node, generation, peer, timeoutMs, ask }: Call<Reply>): Promise<Reply> {
+  /** The request or the response may be lost. */
+  private call<Reply>(call: Call<Reply>): Promise<Reply> {
+    const { node, generation, peer, timeoutMs, ask, mayRepeat } = call;
     const { network, events } = this.deps;
     return new Promise((resolve, reject) => {
       const fail = (text: string, sent: boolean) => () =>
@@ -261,7 +267,7 @@ export class SimServices {
             this.settles(() => void ask(watched, consistencyCheck).then(answer)),
           );
         },
-        { once: true },
+        { once: !mayRepeat },
       );
     });
   }
@@ -272,5 +278,7 @@ interface Call<Reply> {
   readonly generation: number;
   readonly peer: NodeId;
   readonly timeoutMs: number;
+  /** Whether the network may duplicate the request. */
+  readonly mayRepeat?: boolean;
   readonly ask: (asked: LeaderNode, consistencyCheck: ConsistencyCheck) => Promise<Reply>;
 }

@@ -104,8 +104,8 @@ export const clusterTime: readonly Mutation[] = [
     edits: [
       {
         file: "src/net/peer/peer-link.ts",
-        from: "= TIMES_HEADER in granted",
-        to: "||= TIMES_HEADER in granted",
+        from: "this.#streamHeaders = granted",
+        to: "Object.assign(this.#streamHeaders, granted)",
       },
     ],
     tests: ["test/net/peer/http-transport.test.ts"],

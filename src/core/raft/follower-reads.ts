@@ -1,0 +1,53 @@
+/**
+ * Linearizable reads at a follower in one round trip (docs/DESIGN-NOTES.md#reads-at-a-follower).
+ *
+ * A request for a read index leaves after its reads have arrived, and carries the follower's term.
+ * For those reads, it proves as much as a heartbeat response. It proves nothing else, because it
+ * may have been delayed for any time. So the leader does not record it.
+ */
+import type { Core } from "./core.ts";
+import { memberOf } from "./membership.ts";
+import { isQuorum } from "./quorum.ts";
+import { hasCommittedInTerm } from "./reconfigure.ts";
+import { asIndex, type Index, type NodeId, type Term } from "./types.ts";
+
+/** States that the sender had voted in no term after `term` when its request left. */
+export interface ReadConfirmation {
+  readonly term: Term;
+  /** Distinguishes the sender from other members that had or have its name. */
+  readonly epoch: Index;
+}
+
+/** The confirmation for a request that leaves now. Null if this node may have forgotten a vote. */
+export function readConfirmation(core: Core): ReadConfirmation | null {
+  if (core.recovering !== null || core.isRolledBack || !core.hasJoined) return null;
+  return { term: core.term, epoch: core.epoch };
+}
+
+/** The read index for the reads of one request, or null if they need a round of heartbeats. */
+export function confirmedReadIndex(
+  core: Core,
+  from: NodeId,
+  { term, epoch }: ReadConfirmation,
+): Index | null {
+  const { configuration } = core;
+  if (core.role.kind !== "leader" || term !== core.term || !hasCommittedInTerm(core)) return null;
+  if (memberOf(configuration, from)?.epoch !== epoch) return null;
+  if (!isQuorum(configuration, (id) => id === core.id || id === from)) return null;
+  return core.log.committed;
+}
+
+/**
+ * Learns the commit index from the leader's response. That is no heartbeat: it arrives on the
+ * follower's connection, and does not show that the leader can replicate.
+ */
+export function onReadIndex(core: Core, term: Term, index: Index): void {
+  if (term !== core.term || core.isRolledBack) return;
+  core.readIndex = asIndex(Math.max(core.readIndex, index));
+  commitToReadIndex(core);
+}
+
+/** Commits only the entries that are known to match the leader's. The others may be replaced. */
+export function commitToReadIndex(core: Core): void {
+  core.log.commitTo(asIndex(Math.min(core.readIndex, core.verified)));
+}

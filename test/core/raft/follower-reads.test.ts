@@ -1,0 +1,43 @@
+/** The rules of reads at a follower that need a table or a loop. The others are scripts. */
+import { expect, test } from "vitest";
+import { confirmedReadIndex } from "../../../src/core/raft/follower-reads.ts";
+import { parseConfiguration, parseNodes } from "./notation.ts";
+import { TestLeader } from "./test-leader.ts";
+
+test.each([
+  ["{n1}", ""],
+  ["{n1+n2}", "n2"],
+  ["{n1,n2+n3}", "n2"],
+  ["{n1,n2,n3+n4}", "n2,n3"],
+  ["{n1,n2,n3,n4}", ""],
+  ["{n1,n2,n3,n4,n5}", ""],
+  ["{n1,n2|n1}", "n2"],
+  ["{n1,n2,n4|n1,n2,n3}", "n2"],
+  ["{n1,n4,n5|n1,n2,n3}", ""],
+  ["{n1,n2,n3,n4,n5|n1,n2,n3}", ""],
+  ["{n1,n2,n3|n1,n2,n3,n4,n5}", ""],
+  ["{n2,n3,n4|n1,n2,n3}", ""],
+  ["{n2,n3}", ""],
+  ["{n2}", "n2"],
+])("if n1 leads %s, it runs no round for [%s]", (configuration, expected) => {
+  const { core } = new TestLeader("n1,n2,n3").raft;
+  core.configurations.append(2, parseConfiguration(configuration));
+  const confirmation = { term: core.term, epoch: 0 };
+  const isGranted = (id) => confirmedReadIndex(core, id, confirmation) !== null;
+  expect(parseNodes("n2,n3,n4,n5").filter(isGranted).join()).toBe(expected);
+});
+
+test.each([
+  ["16 windows of messages", { messages: 2, bytes: 1_000_000 }, 32],
+  ["one window of bytes", { messages: 2, bytes: 1 }, 1],
+])("a follower with waiting clients and a hung disk gets %s", (_, window, expected) => {
+  const leader = new TestLeader("n1,n2,n3", { window });
+  const sent = [];
+  for (let count = 0; count < 100; count++) {
+    const index = leader.propose();
+    leader.raft.awaitCommit("n2", index);
+    sent.push(...leader.drain().messages);
+    sent.push(...leader.receive("n3", { type: "appended", matchIndex: index }).messages);
+  }
+  expect(sent.filter(({ to, type }) => to === "n2" && type === "append")).toHaveLength(expected);
+});
