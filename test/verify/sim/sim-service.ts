@@ -6,6 +6,7 @@
  * all pending callbacks before the next event.
  */
 import { assert, must } from "../../../src/lib/assert.ts";
+import type { ReadIndexRequest } from "../../../src/core/driver/forwarded-reads.ts";
 import type { Quota } from "../../../src/core/kv/commands/command.ts";
 import { FORMAT } from "../../../src/core/kv/format.ts";
 import type { RaftStatus } from "../../../src/core/raft/status.ts";
@@ -55,6 +56,7 @@ export class SimServices {
   hasSettled = false;
   /** Reports of divergence. No simulated state diverges, so each is a false positive. */
   private readonly divergenceReports: string[] = [];
+  private staleRead: string | null = null;
   private readonly deps: SimServicesDeps;
   private readonly served = new Map<NodeId, Served>();
   private readonly nodes = new Map<NodeId, SimNode>();
@@ -115,8 +117,9 @@ export class SimServices {
     }).start(life.jobs);
   }
 
-  /** Throws if any node has reported divergence. */
+  /** Throws if any node has reported divergence, or has granted a stale read index. */
   check(): void {
+    assert(this.staleRead === null, () => `stale read: ${this.staleRead}`);
     const [first] = this.divergenceReports;
     assert(first === undefined, () => `a correct state was reported as corrupt: ${first}`);
   }
@@ -201,9 +204,7 @@ export class SimServices {
       forward: (peer, proposals, timeoutMs) =>
         call(peer, timeoutMs, (asked) => acceptForward(asked, { from: node.id, proposals })),
       readIndex: (peer, request, timeoutMs) => {
-        const isOld = [node.id, peer].some((id) => this.deps.network.oldNodes.has(id));
-        const sent = isOld ? PEER_CALLS.readIndex.extension.without(request) : request;
-        const ask = (asked: LeaderNode) => acceptRead(asked, node.id, sent);
+        const ask = this.readIndexHandler(node.id, peer, request);
         return this.call({ node, generation, peer, timeoutMs, ask, mayRepeat: true });
       },
       members: (peer, request, timeoutMs) =>
@@ -219,6 +220,21 @@ export class SimServices {
         call(peer, timeoutMs, async (_asked, { isCorrupt }) => {
           return { trouble: isCorrupt ? QUARANTINED : null } as NodeReport;
         }),
+    };
+  }
+
+  /** Checks each read index directly, because a client rarely reads the key that it misses. */
+  private readIndexHandler(from: NodeId, to: NodeId, request: ReadIndexRequest) {
+    const { oldNodes } = this.deps.network;
+    const isOld = oldNodes.has(from) || oldNodes.has(to);
+    const sent = isOld ? PEER_CALLS.readIndex.extension.without(request) : request;
+    const commits = [...this.nodes.values()].map(({ life }) => life?.raft.core.log.committed ?? 0);
+    const committed = Math.max(...commits);
+    return async (asked: LeaderNode) => {
+      const reply = await acceptRead(asked, from, sent);
+      if (reply.type === "confirmed" && reply.index < committed)
+        this.staleRead ??= `${to} gave ${from} index ${reply.index}, which misses ${committed}`;
+      return reply;
     };
   }
 
