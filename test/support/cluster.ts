@@ -29,6 +29,7 @@ export const ELECTION_MAX_MS = 2 * ELECTION_MS;
 
 /** The fields of `/v1/status` that tests use. */
 export interface Status {
+  readonly version: string;
   readonly role: string;
   readonly term: number;
   readonly leader: string | null;
