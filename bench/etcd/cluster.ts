@@ -130,6 +130,7 @@ const STDERR = 2;
 export class ServerCluster {
   readonly kind: ServerKind;
   readonly urls: readonly string[];
+  readonly roundTripMs: number;
   /** The `Authorization` header for HTTP loads, or empty for none. */
   authorization = "";
   readonly #port: number;
@@ -149,6 +150,7 @@ export class ServerCluster {
     this.#tls = tls;
     this.#agent = new Agent({ connect: tls?.clientOptions ?? {}, allowH2: false });
     this.kind = kind;
+    this.roundTripMs = roundTripMs;
     this.#port = port;
     this.#electionMs = options.electionMs ?? null;
     this.#dataDirs = options.dataDirs ?? NODES.map((at) => join(this.#folder, `n${at}`));

@@ -65,24 +65,36 @@ export async function runLoad(cluster: ServerCluster, load: Load): Promise<Measu
   return runAt<Omit<Measured, "cpu">>(cluster, await endpointsOf(cluster, load), load);
 }
 
+/** Runs a load that depends on the nodes' roles. Throws if they may have changed meanwhile. */
+export async function underOneLeader<Figures>(
+  cluster: ServerCluster,
+  load: (leader: number) => Promise<Figures>,
+): Promise<Figures> {
+  const term = await cluster.term();
+  const figures = await load(await cluster.leader());
+  if ((await cluster.term()) !== term) throw new Error("an election took place during the load");
+  return figures;
+}
+
 const LIGHT = { work: "light", clients: 15, seconds: 15 } as const;
 /** Keeps the compilation and garbage collection after the warm-up out of the CPU time. */
 const WARM_UP_PAUSE_MS = 2_000;
 
 /** Puts at the leader, and reads and watches at a follower. Throws if the leader changes. */
-export async function runLightLoad(
-  cluster: ServerCluster,
-  nodes: "new" | "warm",
-): Promise<LightTimes> {
-  const leader = await cluster.leader();
-  const endpoints = [leader, cluster.after(leader)].map((at) => cluster.urls[at]).join(",");
-  if (nodes === "warm") {
-    await runAt(cluster, endpoints, { ...LIGHT, work: "warm-up" });
-    await sleep(WARM_UP_PAUSE_MS);
-  }
-  const { cpu, ...times } = await runAt<Omit<LightTimes, "requestCpu">>(cluster, endpoints, LIGHT);
-  if ((await cluster.leader()) !== leader) throw new Error("the leader changed during the load");
-  return { ...times, requestCpu: cpu / 1_000 };
+export function runLightLoad(cluster: ServerCluster, nodes: "new" | "warm"): Promise<LightTimes> {
+  return underOneLeader(cluster, async (leader) => {
+    const endpoints = [leader, cluster.after(leader)].map((at) => cluster.urls[at]).join(",");
+    if (nodes === "warm") {
+      await runAt(cluster, endpoints, { ...LIGHT, work: "warm-up" });
+      await sleep(WARM_UP_PAUSE_MS);
+    }
+    const { cpu, ...times } = await runAt<Omit<LightTimes, "requestCpu">>(
+      cluster,
+      endpoints,
+      LIGHT,
+    );
+    return { ...times, requestCpu: cpu / 1_000 };
+  });
 }
 
 function runAt<Figures>(
@@ -110,15 +122,17 @@ export interface Benchmark {
   readonly clients: number;
   /** The number of requests, because the tool has no time limit option. */
   readonly count: number;
+  /** The index of the node that gets the requests. The default is the leader. */
+  readonly at?: number;
 }
 
 export async function runBenchmark(
   cluster: ServerCluster,
-  { work, clients, count }: Benchmark,
-): Promise<Measured> {
+  { work, clients, count, at }: Benchmark,
+): Promise<Measured & { readonly shortest: number }> {
   const put = ["put", "--key-size=10", "--val-size=256", "--key-space-size=10000"];
   const args = [
-    `--endpoints=${await cluster.leaderUrl()}`,
+    `--endpoints=${cluster.urls[at ?? (await cluster.leader())]}`,
     `--conns=${Math.min(8, clients)}`,
     `--clients=${clients}`,
     ...cluster.clientFlags,
@@ -132,7 +146,8 @@ export async function runBenchmark(
     const number = (pattern: RegExp) => Number(pattern.exec(stdout)?.[1]);
     const rate = number(/Requests\/sec:\s+([\d.]+)/);
     const [p50, p99] = [number(/50% in ([\d.]+)/), number(/99% in ([\d.]+)/)];
-    return { count, rate, p50: 1_000 * p50, p99: 1_000 * p99 };
+    const shortest = 1_000 * number(/Fastest:\s+([\d.]+)/);
+    return { count, rate, shortest, p50: 1_000 * p50, p99: 1_000 * p99 };
   });
 }
 

@@ -1,6 +1,7 @@
 /** What `make bench-etcd` measures, and the goals. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ServerCluster } from "./cluster.ts";
+import { readAtFollower } from "./follower.ts";
 import { type Benchmark, type Load, runBenchmark, runLightLoad, runLoad } from "./loads.ts";
 import { compactedMiB, failoverMs, idlePercent, restartMs } from "./states.ts";
 
@@ -245,6 +246,25 @@ const DISTANCE: Stage = {
   ]),
 };
 
+/** `perSecond` scales the count, as in `benchmark`. */
+function followerRange(clients: number, perSecond: number): Measure {
+  return (cluster) => readAtFollower(cluster, { clients, count: Math.ceil(perSecond * SECONDS) });
+}
+
+const FOLLOWER: Stage = {
+  name: "reads at a follower",
+  scenarios: prefixed("Follower", [
+    scenario("range, 1 client", followerRange(1, 1_000), { rate: 1 }),
+    scenario("range, 64 clients", followerRange(64, 10_000), { rate: 1 }),
+  ]),
+};
+
+const DISTANT_FOLLOWER: Stage = {
+  name: "reads at a distant follower",
+  roundTripMs: 10,
+  scenarios: [scenario("Follower: range, 10 ms apart", followerRange(1, 100), { p50: 0.62 })],
+};
+
 const idle: Measure = async (cluster) => ({ idle: await idlePercent(cluster) });
 const failover: Measure = async (cluster) => ({ time: await failoverMs(cluster) });
 
@@ -276,6 +296,8 @@ export const STAGES: readonly Stage[] = [
   LIGHT,
   MUTUAL_TLS,
   DISTANCE,
+  FOLLOWER,
+  DISTANT_FOLLOWER,
   EQUAL_FAILOVER,
   DEFAULT_FAILOVER,
   AT_REST,
