@@ -250,9 +250,10 @@ export class Checker {
   private survivesPowerCut(who: string, index: number, term: Term): boolean {
     if (this.seen.get(who)?.durable.get(index) === term) return true;
     const node = [...this.processes.values()].find((each) => machineId(each) === who);
-    if (node === undefined || node.hasLost) return false;
+    if (node === undefined) return false;
+    const written = node.hasLost ? node.lostDisk : node.disk;
     return [() => 0, (bound: number) => bound - 1].every((below) => {
-      const disk = node.disk.fork(() => {});
+      const disk = written.fork(() => {});
       disk.powerCut({ below });
       const { saved } = salvage(disk, { suffix: "", isFinal: () => false });
       return [...saved.entries].some((entry) => entry.index === index && entry.term === term);

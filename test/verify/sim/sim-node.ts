@@ -93,6 +93,8 @@ export class SimNode {
   readonly diskFaults: DiskFaults;
   /** The node may have lost acknowledged entries or votes, and has not recovered yet. */
   hasLost = false;
+  /** The disk just before the latest loss. Acknowledgements of its entries may still arrive. */
+  lostDisk: SimDisk | null = null;
   /** A bit flip was injected into the disk. */
   hasFlipped = false;
   /** Whether a machine currently has this name, running or not. */
@@ -324,6 +326,7 @@ export class SimNode {
   lose(how: "disk" | "bit" | "copy"): void {
     assert(!this.isRunning, "the node is still running");
     this.hasLost = true;
+    this.lostDisk = this.disk.fork(() => {});
     this.copies.heard.clear();
     if (how === "copy") {
       this.isRolledBack = true;
