@@ -16,23 +16,26 @@ export interface ReadConfirmation {
   readonly term: Term;
   /** Distinguishes the sender from other members that had or have its name. */
   readonly epoch: Index;
+  readonly lastIndex: Index;
 }
 
 /** The confirmation for a request that leaves now. Null if this node may have forgotten a vote. */
 export function readConfirmation(core: Core): ReadConfirmation | null {
   if (core.recovering !== null || core.isRolledBack || !core.hasJoined) return null;
-  return { term: core.term, epoch: core.epoch };
+  return { term: core.term, epoch: core.epoch, lastIndex: core.log.lastIndex };
 }
 
 /** The read index for the reads of one request, or null if they need a round of heartbeats. */
 export function confirmedReadIndex(
   core: Core,
   from: NodeId,
-  { term, epoch }: ReadConfirmation,
+  { term, epoch, lastIndex }: ReadConfirmation,
 ): Index | null {
   const { configuration } = core;
   if (core.role.kind !== "leader" || term !== core.term || !hasCommittedInTerm(core)) return null;
   if (memberOf(configuration, from)?.epoch !== epoch) return null;
+  // The sender may have been rolled back without knowing it. A heartbeat would tell it so.
+  if (lastIndex < (core.role.progress.get(from)?.matchIndex ?? 0)) return null;
   if (!isQuorum(configuration, (id) => id === core.id || id === from)) return null;
   return core.log.committed;
 }

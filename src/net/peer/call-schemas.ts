@@ -52,7 +52,7 @@ export const forwardReply = tuple(
 export const readIndexRequest = tuple(
   fields({
     mayLease: bool,
-    confirmation: wire.optionalLast(tuple(fields({ term, epoch: index }))),
+    confirmation: wire.optionalLast(tuple(fields({ term, epoch: index, lastIndex: index }))),
   }),
 );
 

@@ -22,9 +22,20 @@ test.each([
 ])("if n1 leads %s, it runs no round for [%s]", (configuration, expected) => {
   const { core } = new TestLeader("n1,n2,n3").raft;
   core.configurations.append(2, parseConfiguration(configuration));
-  const confirmation = { term: core.term, epoch: 0 };
+  const confirmation = { term: core.term, epoch: 0, lastIndex: 1 };
   const isGranted = (id) => confirmedReadIndex(core, id, confirmation) !== null;
   expect(parseNodes("n2,n3,n4,n5").filter(isGranted).join()).toBe(expected);
+});
+
+test("the request of a removed member does not count for the member that took its name", () => {
+  const { core } = new TestLeader("n1,n2,n3").raft;
+  const members = core.configuration.members.map((member) =>
+    member.id === "n3" ? { ...member, epoch: 2 } : member,
+  );
+  core.configurations.append(2, { ...core.configuration, members });
+  const indexFor = (epoch) =>
+    confirmedReadIndex(core, "n3", { term: core.term, epoch, lastIndex: 1 });
+  expect([indexFor(0), indexFor(2)]).toEqual([null, 1]);
 });
 
 test.each([

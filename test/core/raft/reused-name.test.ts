@@ -105,7 +105,7 @@ test("a joining node confirms no read before its log reaches the entry that adde
   deliver(raft, append(1, 3), 10);
   expect(readConfirmation(raft.core)).toBeNull();
   deliver(raft, append(4, 4), 20);
-  expect(readConfirmation(raft.core)).toEqual({ term: 2, epoch: SINCE });
+  expect(readConfirmation(raft.core)).toEqual({ term: 2, epoch: SINCE, lastIndex: SINCE });
 });
 
 test("a joining node does not vote or campaign as a former voter of the same name", () => {

@@ -63,7 +63,7 @@ export const CALL_EXAMPLES = {
     request: [
       { mayLease: false, confirmation: undefined },
       { mayLease: true, confirmation: undefined },
-      { mayLease: false, confirmation: { term, epoch: 12 } },
+      { mayLease: false, confirmation: { term, epoch: 12, lastIndex: 300 } },
     ],
     reply: [
       { type: "confirmed", term, index: large, byLease: false },

@@ -80,7 +80,7 @@ test("a peer's headers say which extensions of the protocol it supports", async 
   transport.setPeers(new Map([[n2, proxy.url]]));
   expect(transport.readsTimes(n2)).toBe(false);
   expect(transport.fencesLocks(n2)).toBeNull();
-  const confirmation = { term: 7, epoch: 3 };
+  const confirmation = { term: 7, epoch: 3, lastIndex: 9 };
   const receivedConfirmation = async () => {
     await transport.calls.readIndex(n2, { mayLease: false, confirmation }, 10_000);
     return readIndex.mock.lastCall[1].confirmation;

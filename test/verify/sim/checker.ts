@@ -250,8 +250,8 @@ export class Checker {
   private survivesPowerCut(who: string, index: number, term: Term): boolean {
     if (this.seen.get(who)?.durable.get(index) === term) return true;
     const node = [...this.processes.values()].find((each) => machineId(each) === who);
-    if (node === undefined) return false;
-    const written = node.hasLost ? node.lostDisk : node.disk;
+    const written = node?.hasLost ? node.lostDisk : node?.disk;
+    if (!written) return false;
     return [() => 0, (bound: number) => bound - 1].every((below) => {
       const disk = written.fork(() => {});
       disk.powerCut({ below });

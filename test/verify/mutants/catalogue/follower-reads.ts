@@ -76,6 +76,11 @@ export const followerReads: readonly Mutation[] = [
     edits: [{ file: rules, from: "core.isRolledBack || !core", to: "!core" }],
   },
   {
+    id: "R17-unnoticed-rollback-counts",
+    breaks: "A node that has lost acknowledged entries confirms the leader until it notices that.",
+    edits: [{ file: rules, from: "if (lastIndex <", to: "if (Infinity <" }],
+  },
+  {
     id: "R17-joining-counts",
     breaks: "A node confirms the leader before it has joined.",
     edits: [{ file: rules, from: " || !core.hasJoined", to: "" }],
