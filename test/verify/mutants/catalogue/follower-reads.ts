@@ -15,7 +15,10 @@ export const followerReads: readonly Mutation[] = [
   {
     id: "R17-any-role",
     breaks: "A follower grants a read index.",
-    edits: [{ file: rules, from: 'core.role.kind !== "leader" || ', to: "" }],
+    edits: [
+      { file: rules, from: 'core.role.kind !== "leader" || ', to: "" },
+      { file: rules, from: "progress.get", to: "progress?.get" },
+    ],
   },
   {
     id: "R17-before-first-commit",
@@ -122,7 +125,7 @@ export const followerReads: readonly Mutation[] = [
       {
         file: calls,
         from: "      taken.forEach(",
-        to: "      for (const { done } of this.#takeBatch()) done(replies[0]);\n      taken.forEach(",
+        to: "for (const { done } of this.#takeBatch()) done(replies[0]); taken.forEach(",
       },
     ],
     tests: ["test/service/cluster/leader-calls.test.ts"],
