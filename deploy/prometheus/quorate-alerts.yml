@@ -103,7 +103,9 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The writes of the last {{ $value | humanizeDuration }} cannot be restored.
-          description: Check the nodes' logs for backup errors.
+          description: >-
+            Check the nodes' logs for backup errors. If all nodes have restarted while the
+            location is down, this age is only an upper bound.
 
       - alert: QuorateCertificateEnds
         expr: quorate_certificate_end_timestamp_seconds{job=~"quorate.*"} - time() < 14 * 86400

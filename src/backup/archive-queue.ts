@@ -73,7 +73,6 @@ export class ArchiveQueue {
   #unreadableIndex = 0;
   /** The last part that needed the disk, so that a failing upload does not read it again. */
   #storedPart: PartContent | null = null;
-  /** Whether the end of the archive has been found in this log. */
   #hasReleased = false;
 
   constructor(deps: QueueDeps) {
@@ -110,6 +109,18 @@ export class ArchiveQueue {
   /** For how long the oldest entry has waited. */
   get ageMs(): number {
     return this.#age.ms;
+  }
+
+  /** Whether the end of the archive has been found in this log. */
+  get hasReleased(): boolean {
+    return this.#hasReleased;
+  }
+
+  /** Like `ageMs`, if the entries up to `index` are archived. The next one may need `find`. */
+  ageAfter(index: number): number {
+    if (index >= this.lastIndex) return 0;
+    const next = this.at(index + 1);
+    return next === null ? this.ageMs : this.#age.of(next);
   }
 
   /** Takes the entries that were applied since the last call. Returns whether they fill a part. */

@@ -1,4 +1,5 @@
 /** Finds out from the names and sizes of a location's files what can be restored from it. */
+import { must } from "../lib/assert.ts";
 import type { Clock } from "../lib/clock.ts";
 import {
   AFTER_PARTS,
@@ -94,6 +95,10 @@ export async function viewOf(
   const hasSameBase = before !== null && before.survey.base?.name === found.base?.name;
   const offsetAtBase = hasSameBase ? before.offsetAtBase : (tail.end?.offset ?? 0);
   return { ...tail, survey: found, surveyedAt, madeAt, offsetAtBase };
+}
+
+export function backupAgeMs({ madeAt }: View, { name }: StoredBackup, clock: Clock): number {
+  return clock.now() - must(madeAt.get(name), "a backup without an age");
 }
 
 /** Whether a location has lost its base without a trace. Pruning always leaves a later backup. */

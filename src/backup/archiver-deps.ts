@@ -25,6 +25,8 @@ export interface BackupSource extends LogSource {
   mayPeerContinue(index: number): Promise<boolean>;
   /** The claims of the other members that respond. */
   peerClaims(): Promise<readonly UploadClaim[]>;
+  /** The `archivedIndex` of each other member that responds, and knows one. */
+  peerArchivedIndexes(): Promise<readonly number[]>;
   /** The cluster id, or null until the cluster's first command has set it. */
   clusterId(): string | null;
   /** The cluster that this one was restored from, if the restore ran on this node. */

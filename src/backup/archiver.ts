@@ -8,6 +8,7 @@ import { AssertionError, assert, must } from "../lib/assert.ts";
 import type { BackupHealth, LastBackup, UploadClaim } from "../service/backups.ts";
 import { comparePoints, type Point } from "./archive-format.ts";
 import { flushArchive, type Progress } from "./archive-flush.ts";
+import { ArchiveLag } from "./archive-lag.ts";
 import { prune } from "./archive-pruning.ts";
 import { ArchiveQueue } from "./archive-queue.ts";
 import {
@@ -25,6 +26,7 @@ import {
 } from "./archive-steps.ts";
 import {
   type ArchivePlace,
+  backupAgeMs,
   findFork,
   findTail,
   hasLostBackups,
@@ -35,7 +37,7 @@ import {
 import { ArchiveWriter } from "./archive-writer.ts";
 import type { ArchiverDeps } from "./archiver-deps.ts";
 import { makeFullBackup } from "./full-backup.ts";
-import { reasonOf, type StoredBackup } from "./target.ts";
+import { reasonOf } from "./target.ts";
 import { originMarksOf } from "./timelines.ts";
 import { UploadClaims } from "./upload-claims.ts";
 
@@ -47,6 +49,7 @@ export class Archiver implements BackupHealth {
   readonly #queue: ArchiveQueue;
   readonly #claims: UploadClaims;
   readonly #writer: ArchiveWriter;
+  readonly #lag: ArchiveLag;
   readonly #startedAt: number;
   /** The last applied entry at the start. */
   #startIndex = 0;
@@ -64,7 +67,6 @@ export class Archiver implements BackupHealth {
   #peerAppendedAt = 0;
   #isPruneDue = false;
   #prunedAt: number | null = null;
-  #isLagKnown = false;
   #isStopping = false;
   /** The last entry of a backup that ended during the stop, which has no time to list it. */
   #lastBackupIndex = 0;
@@ -81,6 +83,8 @@ export class Archiver implements BackupHealth {
     this.#queue = new ArchiveQueue(deps);
     this.#claims = new UploadClaims(deps);
     this.#writer = new ArchiveWriter(this.#queue, this.#claims, deps);
+    const location = { view: () => this.#view, unreadableMs: () => this.#unreadableMs };
+    this.#lag = new ArchiveLag({ ...location, queue: this.#queue, writer: this.#writer }, deps);
     this.#startedAt = deps.clock.now();
   }
 
@@ -96,15 +100,14 @@ export class Archiver implements BackupHealth {
     const collect = (): void => {
       if (signal.aborted) return;
       if (queue.collect()) clock.defer(this.#deps.tickNow);
+      // A restarted node may just have reached the end of the archive.
+      if (!queue.hasReleased && this.#view !== null) this.#setView(this.#view);
       listIfLagging();
       source.node.whenReached(asIndex(queue.lastIndex + 1), collect);
     };
     if (settings.partMs === 0) return;
     collect();
-    void queue.countFromOldest().then(() => {
-      this.#isLagKnown = true;
-      listIfLagging();
-    });
+    void this.#lag.start().then(listIfLagging);
     this.#startIndex = queue.lastIndex;
   }
 
@@ -124,32 +127,17 @@ export class Archiver implements BackupHealth {
   }
 
   get lagMs(): number | null {
-    const { clock } = this.#deps;
-    if (!this.#isLagKnown) return null;
-    return this.restorableAgeMs ?? Math.max(1, clock.now() - this.#startedAt, this.#queue.ageMs);
+    return this.#lag.ms;
   }
 
   get restorableAgeMs(): number | null {
-    const view = this.#view;
-    if (view === null || view.survey.base === null || view.survey.hasOtherRecipients) return null;
-    // As after the loss of the last part, or an overflow of the queue.
-    const endsEarly =
-      this.#writer.lacks(view.end) && (view.end?.index ?? 0) < this.#queue.lastIndex;
-    const hasArchive = this.#deps.settings.partMs > 0 && hasBase(view);
-    const isUnbroken = hasArchive && !view.survey.hasHole && !endsEarly;
-    const ageMs = Math.max(this.#queue.ageMs, this.#unreadableMs);
-    if (isUnbroken) return ageMs;
-    // A backup ahead of the backlog does not restore the writes before it.
-    const { end, survey } = view;
-    const reached = survey.backups.findLast(
-      (each) => end !== null && comparePoints(each, end) <= 0,
-    );
-    const backup = reached ?? view.survey.base;
-    // Only its date includes the time that its upload took.
-    return Math.max(1, ageMs, this.#ageOf(view, backup), this.#deps.wallClock() - backup.at);
+    return this.#lag.restorableAgeMs;
   }
 
-  /** For how long listings have failed or hung. The files may be gone, even if nobody writes. */
+  get archivedIndex(): number | null {
+    return this.continuesFrom === null ? null : this.#lag.archivedIndex;
+  }
+
   get #unreadableMs(): number {
     const { clock, settings } = this.#deps;
     const ms = clock.now() - (this.#unansweredSince ?? Number.POSITIVE_INFINITY);
@@ -307,7 +295,7 @@ export class Archiver implements BackupHealth {
       hasAppendFailed: this.#claims.hasFailed,
       rank: source.rank(),
       voters: source.voters(),
-      backupAgeMs: newest === undefined ? null : this.#ageOf(view, newest),
+      backupAgeMs: newest === undefined ? null : backupAgeMs(view, newest, clock),
       hasDivergence: source.divergences() > this.#coveredDivergences,
       task: this.#task,
       isPruneDue: this.#isPruneDue,
@@ -459,10 +447,6 @@ export class Archiver implements BackupHealth {
     } catch (error) {
       if (this.#isFailure(error)) log.warn(`cannot prune ${target.text}: ${reasonOf(error)}`);
     }
-  }
-
-  #ageOf({ madeAt }: View, { name }: StoredBackup): number {
-    return this.#deps.clock.now() - must(madeAt.get(name), "a backup without an age");
   }
 
   /** Returns false for an error that the shutdown has caused. Rethrows a bug. */

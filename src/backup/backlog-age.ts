@@ -46,8 +46,12 @@ export class BacklogAge {
   get ms(): number {
     if (this.#first === null) return 0;
     const { entry, at } = this.#first;
+    return Math.max(this.#deps.clock.now() - at, this.of(entry));
+  }
+
+  /** The age of any applied entry. */
+  of(entry: EntryId): number {
     const since = Math.min(
-      at,
       this.#byClusterTime(entry),
       this.#byLoggedClocks(entry),
       this.#byOwnWallClock(entry),

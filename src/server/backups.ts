@@ -73,6 +73,10 @@ function backupSourceOf(parts: NodeComponents): BackupSource {
       const reports = await reportsOf(peerIds().filter(isRunning));
       return reports.flatMap(({ uploadClaim }) => uploadClaim ?? []);
     },
+    async peerArchivedIndexes() {
+      const reports = await reportsOf(peerIds());
+      return reports.flatMap(({ archivedIndex }) => archivedIndex ?? []);
+    },
     clusterId: () => publicClusterId(parts),
     origin() {
       // A recovery knows only the founding id of the old cluster.

@@ -57,11 +57,13 @@ export interface BackupHealth {
   readonly restorableAgeMs: number | null;
   /**
    * Like `restorableAgeMs`, but grows while nothing can be restored. Null without an archive, and
-   * for a moment at the start.
+   * for up to one interval at the start.
    */
   readonly lagMs: number | null;
   /** The lowest index from which this node can continue the archive; null if it never can. */
   readonly continuesFrom: number | null;
+  /** The last entry that the archive is known to restore; null if that is unknown. */
+  readonly archivedIndex: number | null;
   readonly uploadClaim: UploadClaim | null;
   flush(drained: Promise<void>, timeoutMs: number): Promise<void>;
 }

@@ -15,6 +15,7 @@ export function startArchiver({ source, target, settings, jobs, lines }): Archiv
       voters: () => 1,
       mayPeerContinue: async () => true,
       peerClaims: async () => [],
+      peerArchivedIndexes: async () => [],
       clusterId: () => "abcd",
       origin: () => null,
       isQuarantined: () => false,

@@ -72,6 +72,8 @@ const nodeReport = z.object({
   lastBackup: z.iso.datetime().nullable(),
   /** See `BackupHealth.continuesFrom`. Releases before 0.8.0 omit it. */
   archivesFrom: number.nullable().optional(),
+  /** See `BackupHealth.archivedIndex`. Releases up to 0.8.0 omit it. */
+  archivedIndex: number.int().nullable().optional(),
   /** Releases up to 0.8.0 omit it. */
   uploadClaim: uploadClaim.nullable().optional(),
   /** Newest first. */

@@ -45,6 +45,7 @@ export interface ReportedService {
     readonly scheduled: {
       readonly last: CompletedBackup | null;
       readonly continuesFrom: number | null;
+      readonly archivedIndex: number | null;
       readonly uploadClaim: UploadClaim | null;
     } | null;
   };
@@ -103,6 +104,7 @@ export class SelfReport {
       watchers: watches.count,
       lastBackup: last === null ? null : new Date(last.at).toISOString(),
       archivesFrom: service.backups.scheduled?.continuesFrom ?? null,
+      archivedIndex: service.backups.scheduled?.archivedIndex ?? null,
       uploadClaim: service.backups.scheduled?.uploadClaim ?? null,
       members: service.members.view().members.map(({ name, peerUrl }) => ({ name, peerUrl })),
     };

@@ -129,6 +129,11 @@ export class ArchiveCluster {
     };
     const log = (line: string) => this.trace(`${node.id}: ${line}`);
     const running = () => this.nodes.filter(({ isUp }) => isUp).map(({ id }) => id);
+    const askPeers = async (field: keyof Archiver) => {
+      await new Promise<void>((resolve) => clock.after(1, resolve));
+      const peers = running().filter((id) => id !== node.id);
+      return peers.flatMap((id) => this.archivers.get(id)[field] ?? []);
+    };
     const archiver = new Archiver({
       source: {
         id: node.id,
@@ -139,11 +144,8 @@ export class ArchiveCluster {
         wal: life.wal,
         mayPeerContinue: async (index) =>
           running().some((id) => (this.archivers.get(id).continuesFrom ?? Infinity) <= index),
-        peerClaims: async () => {
-          await new Promise<void>((resolve) => clock.after(1, resolve));
-          const peers = running().filter((id) => id !== node.id);
-          return peers.flatMap((id) => this.archivers.get(id).uploadClaim ?? []);
-        },
+        peerClaims: () => askPeers("uploadClaim"),
+        peerArchivedIndexes: () => askPeers("archivedIndex"),
         backups: service.backups,
         rank: () => backupRankOf(node.id, life.node.status().leader, running()),
         voters: () => IDS.length,
