@@ -12,7 +12,7 @@ import type { Wal } from "../core/storage/wal.ts";
 import { must } from "../lib/assert.ts";
 import type { Clock } from "../lib/clock.ts";
 import { type EntryId, NO_DIGEST, type Point } from "./archive-format.ts";
-import { type BackupSettings, partBytesOf } from "./archive-steps.ts";
+import { type BackupSettings, firstPartBytesOf, partBytesOf } from "./archive-steps.ts";
 import { BacklogAge } from "./backlog-age.ts";
 import { readOldestEntry } from "./oldest-entry.ts";
 
@@ -64,7 +64,7 @@ export class ArchiveQueue {
   /** The queue begins after this entry. */
   #released = START;
   #last = START;
-  /** Where parts can begin and end, in the order of the log. They are about a part apart. */
+  /** Where parts can begin and end, in the order of the log. About a first part apart. */
   #checkpoints: Checkpoint[] = [];
   /** The entries in memory, which follow `#cacheBase`. */
   #cache: { readonly entry: Entry; readonly checkpoint: Checkpoint }[] = [];
@@ -128,7 +128,7 @@ export class ArchiveQueue {
     const { source, settings } = this.#deps;
     const { core, store } = source;
     if (core.log.applied === this.lastIndex) return false;
-    const partEnd = this.#partEnd;
+    const fullParts = this.#fullParts;
     const previous = this.#last;
     const entries: Entry[] = [];
     const after = Math.max(this.lastIndex, core.snapshot?.index ?? 0);
@@ -142,7 +142,7 @@ export class ArchiveQueue {
       this.#last = checkpointOf(entry, this.#last.offset + entry.bytes.length, revision);
       this.#cache.push({ entry, checkpoint: this.#last });
       const bytes = memoryBetween(this.#partEnd, this.#last);
-      const digest = bytes >= partBytesOf(settings) ? store.digestAt(commands) : null;
+      const digest = bytes >= firstPartBytesOf(settings) ? store.digestAt(commands) : null;
       if (digest !== null) this.#add([{ ...this.#last, digest }]);
     }
     this.#age.noteApplied(this.#last);
@@ -152,7 +152,7 @@ export class ArchiveQueue {
     }
     while (memoryBetween(this.#cacheBase, this.#last) > settings.queueBytesMax)
       this.#evict(Math.ceil(this.#cache.length / 4));
-    return this.#partEnd !== partEnd;
+    return this.#fullParts > fullParts;
   }
 
   /** Returns null if the entry was dropped, is not applied yet, or needs `find` first. */
@@ -186,7 +186,7 @@ export class ArchiveQueue {
     return first === null || last === null ? 0 : Math.max(0, last.offset - first.offset);
   }
 
-  /** The entries after `index` that fit in `bytesMax`, or one part. Null if any is lost. */
+  /** The entries after `index` that fit in `bytesMax`, or a first part. Null if any is lost. */
   async partAfter(index: number, bytesMax: number): Promise<PartContent | null> {
     const { source } = this.#deps;
     const from = must(this.at(index), "a part would leave a hole");
@@ -244,7 +244,7 @@ export class ArchiveQueue {
     const last = next.index < this.#cacheBase.index ? next : this.#cacheBase;
     const previous = this.#checkpoints.findLast(({ index }) => index < first);
     const revision = previous?.revision ?? 0;
-    const partBytes = previous === undefined ? partBytesOf(this.#deps.settings) : Infinity;
+    const partBytes = previous === undefined ? firstPartBytesOf(this.#deps.settings) : Infinity;
     const found: Checkpoint[] = [];
     let offset = 0;
     const onEntry = (entry: Entry): void => {
@@ -277,6 +277,11 @@ export class ArchiveQueue {
 
   get #partEnd(): Checkpoint {
     return this.#checkpoints.findLast(({ digest }) => digest !== undefined) ?? this.#released;
+  }
+
+  get #fullParts(): number {
+    const bytes = memoryBetween(this.#released, this.#partEnd);
+    return Math.floor(bytes / partBytesOf(this.#deps.settings));
   }
 
   #evict(count: number): void {

@@ -13,6 +13,8 @@ const MIB = 1024 * 1024;
 const SURVEY_MS = 60_000;
 /** Once the queue holds this many bytes, a part is written without waiting for the interval. */
 const PART_BYTES = 16 * MIB;
+/** The size of a part while the speed of the link is unknown. */
+const FIRST_PART_BYTES = MIB;
 /** A full backup is due after this much log, or twice its own size, to keep replays short. */
 const REPLAY_BYTES = 512 * MIB;
 /** How many ticks a node waits for each node ranked before it to begin a backup, and to end it. */
@@ -204,6 +206,10 @@ function isTurnToAppend({ settings, queue, rank, voters, peersIdleMs }: Situatio
 
 export function partBytesOf({ queueBytesMax }: BackupSettings): number {
   return Math.min(PART_BYTES, queueBytesMax / 4);
+}
+
+export function firstPartBytesOf(settings: BackupSettings): number {
+  return Math.min(FIRST_PART_BYTES, partBytesOf(settings));
 }
 
 /** The interval at which a node checks that the latest state can be restored. */

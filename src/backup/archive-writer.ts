@@ -13,7 +13,7 @@ import {
   startName,
 } from "./archive-format.ts";
 import { type ArchiveQueue, type LogSource, memoryBetween } from "./archive-queue.ts";
-import type { BackupSettings } from "./archive-steps.ts";
+import { type BackupSettings, partBytesOf } from "./archive-steps.ts";
 import type { ArchivePlace, Gap, Tail } from "./archive-survey.ts";
 import type { UploadClaims } from "./upload-claims.ts";
 
@@ -62,8 +62,9 @@ export class ArchiveWriter {
     if (!isStopping && !(await claims.acquire(tail, after.generation))) return null;
     // The entries may have been released or dropped while the peers were asked.
     if (this.lacks(after)) return after;
-    const isHurried = isStopping && !claims.hasFailed;
-    const bytesMax = isHurried ? this.#deps.settings.queueBytesMax : claims.partBytes;
+    const { settings } = this.#deps;
+    const hurriedBytes = claims.hasFailed ? partBytesOf(settings) : settings.queueBytesMax;
+    const bytesMax = isStopping ? hurriedBytes : claims.partBytes;
     const content = await this.#queue.partAfter(after.index, bytesMax);
     if (content === null) return after;
     const { entries, digest } = content;

@@ -177,7 +177,7 @@ export class Archiver implements BackupHealth {
     if (!this.#isStopping) await this.#tick();
   }
 
-  /** Resolves to whether a stopping node has appended, and the next part is full. */
+  /** Resolves to whether a stopping node has appended, and the next part is due. */
   async #tick(): Promise<boolean> {
     const { source, target, clock, log, pause } = this.#deps;
     // A backup with a provisional id would never be pruned, and `quorate restore` would find
@@ -257,9 +257,10 @@ export class Archiver implements BackupHealth {
     }
   }
 
-  /** Resolves to whether it has appended, and the next part is full. */
+  /** Resolves to whether it has appended, and the next part is due. */
   async #append(place: ArchivePlace, after: Point): Promise<boolean> {
     const context = { tail: this.#listed, isStopping: this.#isStopping };
+    const { lastIndex } = this.#queue;
     const end = await this.#writer.append(place, after, context);
     const listedEnd = this.#listed.end;
     if (end === null || listedEnd === null || comparePoints(listedEnd, after) < 0) return false;
@@ -268,7 +269,7 @@ export class Archiver implements BackupHealth {
       return this.#isStopping;
     }
     this.#setView({ ...this.#listed, end });
-    return this.#queue.bytes >= partBytesOf(this.#deps.settings);
+    return end.index < lastIndex || this.#queue.bytes >= partBytesOf(this.#deps.settings);
   }
 
   get #listed(): View {

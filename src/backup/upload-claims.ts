@@ -4,7 +4,7 @@
  * correct if one is lost or ignored. See docs/DESIGN-NOTES.md#the-log-archive.
  */
 import type { UploadClaim } from "../service/backups.ts";
-import { partBytesOf } from "./archive-steps.ts";
+import { firstPartBytesOf, partBytesOf } from "./archive-steps.ts";
 import type { Tail } from "./archive-survey.ts";
 import type { ArchiverDeps } from "./archiver-deps.ts";
 
@@ -21,6 +21,8 @@ const SCALE_MAX = 16;
 const TINY_SHARE = 1 / 64;
 /** On a fast link, parts grow until each takes this many intervals, to save round trips. */
 const PART_INTERVALS = 2;
+/** On any link, parts grow by this factor until they are full, as the delay may be latency. */
+const PART_GROWTH = 4;
 
 type ClaimDeps = Pick<ArchiverDeps, "source" | "settings" | "clock">;
 type OwnClaim = Pick<UploadClaim, "label" | "generation" | "isHeld">;
@@ -57,7 +59,9 @@ export class UploadClaims {
     const { settings } = this.#deps;
     const { bytes, ms } = this.#measured ?? { bytes: 0, ms: 1 };
     const carriedBytes = (bytes / ms) * PART_INTERVALS * settings.partMs;
-    return Math.min(Math.max(carriedBytes, partBytesOf(settings)), settings.queueBytesMax);
+    const grownBytes = Math.min(PART_GROWTH * bytes, partBytesOf(settings));
+    const wantedBytes = Math.max(carriedBytes, grownBytes, firstPartBytesOf(settings));
+    return Math.min(wantedBytes, settings.queueBytesMax);
   }
 
   /** Claims the next part of a generation. Resolves to false if a peer's claim comes first. */

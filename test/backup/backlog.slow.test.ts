@@ -42,6 +42,25 @@ test("members do not repeat parts that each take many intervals", async () => {
   expect(await expectCatchUp(run, 100_000)).toBeLessThan(1.5);
 });
 
+test("members do not repeat the first part of a large backlog on a slow link", async () => {
+  const run = new BacklogRun("backlog", { ...OPTIONS, snapshotEntries: 10_000 });
+  run.settings.partMs = 1_000;
+  await run.begin(64 * 2 ** 20, true);
+  for (const { disk } of run.nodes) disk.resize(1e9);
+  run.isWriting = false;
+  run.failAll("down");
+  for (let left = 120; left > 0; left--) {
+    run.write(100_000);
+    await run.runFor(50);
+  }
+  run.location.bytesPerMs = 600;
+  run.location.faults.clear();
+  await run.runFor(25_000);
+  expect(run.location.uploadedBytes).toBeLessThan(1.1 * 12e6);
+  expect(run.storedBytes(".log")).toBeGreaterThan(12e6);
+  await run.checkRestore(run.truth.size + 1);
+});
+
 test.for(["dead", "down", "full", "stuck"])(
   "a peer replaces an uploader that is %s",
   async (fault) => {

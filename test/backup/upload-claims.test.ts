@@ -5,7 +5,7 @@ import { UploadClaims } from "../../src/backup/upload-claims.ts";
 const TAIL = { lastLabel: "one.label", backupNames: "one.label 1" };
 const INTERVAL_MS = 1_000;
 
-function start() {
+function start(queueBytesMax = 4_000) {
   let now = 0;
   const members = ["n1", "n2"].map((id, at) => {
     const peerClaims = async () => {
@@ -14,7 +14,7 @@ function start() {
     };
     return new UploadClaims({
       source: { id, rank: () => at, peerClaims },
-      settings: { partMs: INTERVAL_MS, queueBytesMax: 4_000 },
+      settings: { partMs: INTERVAL_MS, queueBytesMax },
       clock: { now: () => now },
     });
   });
@@ -75,4 +75,12 @@ test("parts grow on a fast link, and shrink after a failure", async () => {
   expect(first.partBytes).toBe(4_000);
   await fail(first);
   expect(first.partBytes).toBe(1_000);
+});
+
+test("parts begin small, and reach their full size even if every request is slow", async () => {
+  const { first, pass } = start(2 ** 28);
+  for (const mebibytes of [1, 4, 16, 16]) {
+    expect(first.partBytes).toBe(mebibytes * 2 ** 20);
+    await first.upload(first.partBytes, () => pass(5));
+  }
 });
