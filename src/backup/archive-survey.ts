@@ -101,14 +101,6 @@ export function backupAgeMs({ madeAt }: View, { name }: StoredBackup, clock: Clo
   return clock.now() - must(madeAt.get(name), "a backup without an age");
 }
 
-/** Whether a location has lost its base without a trace. Pruning always leaves a later backup. */
-export function hasLostBackups({ base }: Survey, now: Survey): boolean {
-  if (base === null || now.damage !== null) return false;
-  const isSuccessor = ({ index, at, label }: PlacedBackup): boolean =>
-    label === null ? at >= base.at : index >= base.index;
-  return !now.backups.some(isSuccessor);
-}
-
 /** Lists only the files from the `known` end on, unless that end has vanished. */
 export async function findTail(place: ArchivePlace, known: Point | null): Promise<Tail> {
   const { parts, labels, seals, starts, origin } = await list(

@@ -29,7 +29,6 @@ import {
   backupAgeMs,
   findFork,
   findTail,
-  hasLostBackups,
   timelinesAt,
   type View,
   viewOf,
@@ -37,6 +36,7 @@ import {
 import { ArchiveWriter } from "./archive-writer.ts";
 import type { ArchiverDeps } from "./archiver-deps.ts";
 import { makeFullBackup } from "./full-backup.ts";
+import { LostBackups } from "./lost-backups.ts";
 import { reasonOf } from "./target.ts";
 import { originMarksOf } from "./timelines.ts";
 import { UploadClaims } from "./upload-claims.ts";
@@ -50,6 +50,7 @@ export class Archiver implements BackupHealth {
   readonly #claims: UploadClaims;
   readonly #writer: ArchiveWriter;
   readonly #lag: ArchiveLag;
+  readonly #losses: LostBackups;
   readonly #startedAt: number;
   /** The last applied entry at the start. */
   #startIndex = 0;
@@ -85,6 +86,7 @@ export class Archiver implements BackupHealth {
     this.#writer = new ArchiveWriter(this.#queue, this.#claims, deps);
     const location = { view: () => this.#view, unreadableMs: () => this.#unreadableMs };
     this.#lag = new ArchiveLag({ ...location, queue: this.#queue, writer: this.#writer }, deps);
+    this.#losses = new LostBackups(deps);
     this.#startedAt = deps.clock.now();
   }
 
@@ -144,14 +146,18 @@ export class Archiver implements BackupHealth {
     return this.#warned.has("target") || ms > surveyMsOf(settings) ? Math.max(0, ms) : 0;
   }
 
-  /** Archives now, whatever the rank. See `flushArchive`. */
+  /** Archives now, whatever the rank, and checks for lost backups. See `flushArchive`. */
   async flush(drained: Promise<void>, timeoutMs: number): Promise<void> {
     const { source, settings, clock, log } = this.#deps;
-    if (settings.partMs === 0 || source.isQuarantined()) return;
+    if (source.isQuarantined()) return;
+    const survey = this.#view?.survey;
+    const checked = survey && this.#losses.checkAtStop(survey, timeoutMs);
+    if (settings.partMs === 0) return checked;
     this.#isStopping = true;
     const applied = () => ({ index: this.#queue.lastIndex, revision: source.store.revision });
     const steps = { applied, restorable: () => this.#restorable(), tick: () => this.#tick() };
     await flushArchive({ ...steps, clock, log, drained, timeoutMs });
+    await checked;
   }
 
   #restorable(): Progress {
@@ -371,16 +377,13 @@ export class Archiver implements BackupHealth {
   }
 
   #noteChanges(before: View | null, view: View): void {
-    const { clock, log, target } = this.#deps;
+    const { clock } = this.#deps;
     if (view.end?.index !== before?.end?.index) {
       // The listing may show this node's own part before its upload has returned.
       if (this.#appendingSince === null) this.#peerAppendedAt = clock.now();
       this.#claims.notePeerProgress();
     }
-    if (before !== null && hasLostBackups(before.survey, view.survey)) {
-      const advice = "check that it is still mounted, and what removes files there";
-      log.warn(`backups have disappeared from ${target.text}: ${advice}`);
-    }
+    if (before !== null) this.#losses.compare(before.survey, view.survey);
   }
 
   #setView(view: View): void {

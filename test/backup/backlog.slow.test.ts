@@ -162,6 +162,18 @@ test("a truncated backup is replaced, also if its seal is lost before the repair
   await expect(run.checkRestore(run.truth.size + 1)).resolves.toBeUndefined();
 });
 
+test.for([0, 1])("a stop with %i new writes warns once of lost backups", async (writes) => {
+  const run = new BacklogRun("backlog", OPTIONS);
+  await run.begin(40_000, true);
+  const { id } = firstInRank(run);
+  run.location.files.clear();
+  if (writes > 0) run.write();
+  await run.runFor(30);
+  void run.archivers.get(id).flush(Promise.resolve(), 5_000);
+  await run.runFor(5_000);
+  expect(run.lines.filter((line) => line.includes(`${id}: backups have dis`))).toHaveLength(1);
+});
+
 async function restartAll(run: BacklogRun, clockErrorMs = 0): Promise<number[]> {
   for (const node of run.nodes) node.stop("kill");
   run.events.after(3_000, () => {

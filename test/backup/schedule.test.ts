@@ -95,6 +95,54 @@ test("a node warns once if its backups disappear, and makes another", async () =
   expect(backups()).toHaveLength(1);
 });
 
+test("a node warns each time that its share is unmounted, but not when it returns", async () => {
+  const { lines, files } = start();
+  let hidden: string[] = [];
+  await pass(2);
+  for (const expected of ["have disappeared", "are back", "have disappeared", "are back"]) {
+    const shown = hidden;
+    hidden = [...files];
+    files.clear();
+    for (const name of shown) files.add(name);
+    await pass(2);
+    expect(
+      lines
+        .splice(0)
+        .join()
+        .match(/have disappeared|are back/g),
+    ).toEqual([expected]);
+  }
+});
+
+test.for([true, false])("a stop checks for lost backups (they are lost: %s)", async (isLost) => {
+  const { archiver, lines, files } = start();
+  await pass(2);
+  if (isLost) files.clear();
+  await archiver.flush(Promise.resolve(), 10_000);
+  expect(lines.join().includes("have disappeared")).toBe(isLost);
+});
+
+test("a stop does not warn of a backup that a peer has just replaced", async () => {
+  const { archiver, lines, files } = start();
+  await pass(2);
+  files.clear();
+  files.add(backupName("abcd", NOON - MINUTE));
+  await archiver.flush(Promise.resolve(), 10_000);
+  expect(lines.join()).not.toContain("have disappeared");
+});
+
+test.for([
+  ["hangs", () => new Promise(() => {})],
+  ["fails", () => Promise.reject(new Error("it is down"))],
+])("a stop ends without a warning if its check %s", async ([, fault]) => {
+  const list = vi.fn(async () => [parseBackupName(backupName("abcd", NOON), 1)]);
+  const { archiver, lines } = start({ target: { list } });
+  await pass(2);
+  list.mockImplementation(fault);
+  await Promise.all([archiver.flush(Promise.resolve(), 10 * MINUTE), pass(0.1)]);
+  expect(lines).toEqual([]);
+});
+
 test("a node warns if an older copy replaces its location", async () => {
   const { lines, files } = start();
   await pass(2);
