@@ -14,7 +14,6 @@ import type { Clock } from "../lib/clock.ts";
 import { type EntryId, NO_DIGEST, type Point } from "./archive-format.ts";
 import { type BackupSettings, firstPartBytesOf, partBytesOf } from "./archive-steps.ts";
 import { BacklogAge } from "./backlog-age.ts";
-import { readOldestEntry } from "./oldest-entry.ts";
 
 /** The heap that an entry takes besides its bytes: its objects and two views. */
 const ENTRY_OVERHEAD_BYTES = 300;
@@ -175,9 +174,12 @@ export class ArchiveQueue {
     const { source, clock } = this.#deps;
     this.#age.start(source.core.log.lastIndex);
     if (source.core.snapshot === null) return;
-    const oldest = await readOldestEntry(source, clock);
+    const oldest = await new Promise<Entry | null>((resolve) => {
+      this.#reader.readOldest((entry) => clock.defer(() => resolve(entry)));
+    });
     if (oldest === null || this.#hasReleased) return;
-    if (oldest.index < (this.#age.first?.index ?? 0)) this.#age.countFrom(oldest);
+    const { index, term, time } = oldest;
+    if (index < (this.#age.first?.index ?? 0)) this.#age.countFrom({ index, term, time });
   }
 
   /** The encoded size of the entries after `from` and up to `to`, or 0 if either is unknown. */

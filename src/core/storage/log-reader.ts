@@ -30,6 +30,14 @@ interface RunningRead extends LogRead {
   next: number;
 }
 
+type Outcome = "more" | "complete" | "broken";
+
+/** A pass over consecutive batches, until `onBatch` ends it or a batch cannot be read. */
+interface Walk {
+  readonly onBatch: (batch: Batch, location: Location) => Outcome;
+  readonly done: (isComplete: boolean) => void;
+}
+
 export class LogReader {
   readonly #disk: Disk;
   readonly #wal: Pick<Wal, "durable" | "write">;
@@ -42,51 +50,71 @@ export class LogReader {
   }
 
   read(read: LogRead): void {
-    const { first } = read;
+    const { first, last, done } = read;
+    const running = { ...read, next: first };
+    const onBatch = (batch: Batch, location: Location): Outcome => {
+      const outcome = deliver(batch, running);
+      if (outcome === "complete") this.#cursor = { ...location, index: last.index };
+      return outcome;
+    };
+    this.#walkFrom(first, { onBatch, done });
+  }
+
+  /** Finds the first stored entry. Gives null if there is none, or it is damaged or was removed. */
+  readOldest(done: (entry: Entry | null) => void): void {
+    let oldest: Entry | null = null;
+    const onBatch = ({ entries }: Batch): Outcome => {
+      oldest = entries[0] ?? null;
+      return oldest === null ? "more" : "complete";
+    };
+    this.#walkFrom(1, { onBatch, done: () => done(oldest) });
+  }
+
+  /** Begins at or before the first stored entry with an index of at least `first`. */
+  #walkFrom(first: number, walk: Walk): void {
     // A node applies entries before they are on its own disk.
     this.#wal.write(null, () => {
       const segment = this.#wal.durable.find(({ lastIndex }) => lastIndex >= first)?.sequence;
-      if (segment === undefined) return read.done(false);
+      if (segment === undefined) return walk.done(false);
       const isContinued = this.#cursor.index <= first && this.#cursor.segment >= segment;
       const start = isContinued ? this.#cursor : { segment, offset: 0 };
-      this.#readSlice({ ...read, next: first }, start, SLICE_BYTES);
+      this.#readSlice(walk, start, SLICE_BYTES);
     });
   }
 
-  #readSlice(read: RunningRead, { segment, offset }: Location, wanted: number): void {
+  #readSlice(walk: Walk, { segment, offset }: Location, wanted: number): void {
     const name = segmentName(segment);
     const size = this.#wal.durable.find(({ sequence }) => sequence === segment)?.bytes;
     // Reading a removed file would be a fatal disk error.
-    if (size === undefined || !this.#disk.list().includes(name)) return read.done(false);
-    if (offset >= size) return this.#readSlice(read, { segment: segment + 1, offset: 0 }, wanted);
+    if (size === undefined || !this.#disk.list().includes(name)) return walk.done(false);
+    if (offset >= size) return this.#readSlice(walk, { segment: segment + 1, offset: 0 }, wanted);
     const length = Math.min(wanted, size - offset);
     this.#disk.readAt(name, { offset, length }, (slice) => {
-      if (slice.length < length) read.done(false);
-      else this.#decode(read, { segment, offset, size }, slice);
+      if (slice.length < length) walk.done(false);
+      else this.#decode(walk, { segment, offset, size }, slice);
     });
   }
 
-  #decode(read: RunningRead, from: Location & { readonly size: number }, slice: Uint8Array): void {
+  #decode(walk: Walk, from: Location & { readonly size: number }, slice: Uint8Array): void {
     const { segment, size } = from;
     let { offset } = from;
     for (let rest = slice; rest.length > 0; rest = slice.subarray(offset - from.offset)) {
       const location = { segment, offset, chain: null };
       const head = rest.length < SECTOR_BYTES ? null : readHead(rest, location);
-      if (head === null || head.end > size) return read.done(false);
+      if (head === null || head.end > size) return walk.done(false);
       const length = head.end - offset;
       if (length > rest.length)
-        return this.#readSlice(read, location, Math.max(length, SLICE_BYTES));
+        return this.#readSlice(walk, location, Math.max(length, SLICE_BYTES));
       const batch = decodeBatch(rest.subarray(0, length), head);
-      const outcome = batch === null ? "broken" : deliver(batch, read);
-      if (outcome === "complete") this.#cursor = { index: read.last.index, segment, offset };
-      if (outcome !== "more") return read.done(outcome === "complete");
+      const outcome = batch === null ? "broken" : walk.onBatch(batch, { segment, offset });
+      if (outcome !== "more") return walk.done(outcome === "complete");
       offset = head.end;
     }
-    this.#readSlice(read, { segment, offset }, SLICE_BYTES);
+    this.#readSlice(walk, { segment, offset }, SLICE_BYTES);
   }
 }
 
-function deliver({ reset, entries }: Batch, read: RunningRead): "more" | "complete" | "broken" {
+function deliver({ reset, entries }: Batch, read: RunningRead): Outcome {
   const { first, last } = read;
   // The entries before a received snapshot may never have been committed.
   if (reset !== null && reset.index >= first) return "broken";

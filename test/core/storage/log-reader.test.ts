@@ -23,7 +23,13 @@ function start() {
     rig.scheduler.settle();
     return result;
   };
-  return { ...rig, wal: rig.storage.wal, read };
+  const oldest = () => {
+    let result: string | null | undefined;
+    reader.readOldest((found) => void (result = found && positionsOf([found])));
+    rig.scheduler.settle();
+    return result;
+  };
+  return { ...rig, wal: rig.storage.wal, read, oldest };
 }
 
 test("entries that a later segment has overwritten are replaced, in any order of reads", () => {
@@ -63,4 +69,14 @@ test.for([
   const { disk, read } = start();
   disk.corrupt(segmentName(2), harm(disk.read(segmentName(2))));
   expect(read(1, 10, 1)).toBe(null);
+});
+
+test("the oldest entry is the first of the remaining segments, unless it is damaged", () => {
+  const { disk, wal, oldest } = start();
+  expect(oldest()).toBe("1@1");
+  wal.release(4);
+  expect(oldest()).toBe("5@1");
+  const bytes = disk.read(segmentName(2));
+  disk.corrupt(segmentName(2), bytes.with(8, ~bytes[8]));
+  expect(oldest()).toBe(null);
 });
