@@ -34,6 +34,10 @@ export class EntryRanges {
     return range && { index: asIndex(range.last), term: range.term };
   }
 
+  termAt(index: number): Term | undefined {
+    return this.#ranges.findLast(({ first, last }) => first <= index && index <= last)?.term;
+  }
+
   push({ index, term }: Position, address: BatchAddress): void {
     const range = this.#ranges.at(-1);
     const isNext = range?.last === index - 1 && range.term === term;

@@ -5,6 +5,7 @@
  * Nothing is modified unless both are usable. Torn appends and obsolete files are then removed
  * before the first write to the log.
  */
+import type { Entries } from "../raft/entry-list.ts";
 import { isQuorum } from "../raft/quorum.ts";
 import {
   type Configuration,
@@ -17,6 +18,7 @@ import type { SavedState } from "../raft/options.ts";
 import type { CommitRecord } from "./commit-record.ts";
 import { coveredSegments, startOf } from "./covered-segments.ts";
 import type { Disk, OnDurable, ReadableDisk } from "./disk.ts";
+import { EntryRanges } from "./entry-ranges.ts";
 import type { ReadSegments } from "./read-ahead.ts";
 import {
   checkLog,
@@ -24,11 +26,13 @@ import {
   newestRun,
   type RecoveredLog,
   recoverLog,
+  type SegmentFile,
 } from "./recovery.ts";
 import { segmentName, segmentSequence } from "./segment.ts";
 import { type FoundSnapshots, newestSnapshot, type SnapshotFile } from "./snapshot-files.ts";
 import { SnapshotStore } from "./snapshots.ts";
 import { DamageError, StorageError } from "./storage-error.ts";
+import { StoredEntries, type StoredState } from "./stored-entries.ts";
 import { Wal, type WalOptions } from "./wal.ts";
 
 export interface OpenStorage {
@@ -51,7 +55,7 @@ const TEMPORARY = /\.tmp$|^incoming-/;
  */
 export const COVERED_ENTRIES_MAX = 50_000;
 
-interface ReadOptions {
+export interface ReadOptions {
   /**
    * The new incarnation if the node is recovering, and otherwise null. A recovering node has no
    * votes or acknowledged entries to lose.
@@ -65,11 +69,19 @@ interface ReadOptions {
   readonly readSegments?: ReadSegments;
 }
 
-export interface ReadStorage extends Pick<OpenStorage, "saved" | "snapshotName"> {
+export interface ReadStorage<List extends Entries = Entries> {
+  readonly saved: StoredState<List>;
+  readonly snapshotName: OpenStorage["snapshotName"];
   readonly log: RecoveredLog;
   readonly found: FoundSnapshots;
   /** Whether the snapshot replaces the log. */
   readonly isReplaced: boolean;
+}
+
+/** Decides whether the entries are loaded, or stay on disk. */
+interface ListOptions<List> extends ReadOptions {
+  readonly recover: (files: readonly SegmentFile[], dropTo: number) => LogOrProblem<List>;
+  readonly empty: List;
 }
 
 /**
@@ -77,6 +89,23 @@ export interface ReadStorage extends Pick<OpenStorage, "saved" | "snapshotName">
  * StorageError if the directory is of a newer version.
  */
 export function readStorage(disk: ReadableDisk, options: ReadOptions): ReadStorage {
+  return readStorageWith<Entries>(disk, { ...options, recover: recoverLog, empty: [] });
+}
+
+/** Like `readStorage`, but leaves the entries on disk. */
+export function checkStorage(disk: ReadableDisk, options: ReadOptions): ReadStorage<StoredEntries> {
+  const recover = (files: readonly SegmentFile[], dropTo: number): LogOrProblem<StoredEntries> => {
+    const log = checkLog(files, dropTo);
+    return { ...log, entries: new StoredEntries(disk, log.entries) };
+  };
+  const empty = new StoredEntries(disk, new EntryRanges());
+  return readStorageWith(disk, { ...options, recover, empty });
+}
+
+function readStorageWith<List extends Entries>(
+  disk: ReadableDisk,
+  options: ListOptions<List>,
+): ReadStorage<List> {
   const { recoveringAs = null } = options;
   const found = newestSnapshot(disk, options.checked);
   const { newest } = found;
@@ -90,7 +119,7 @@ export function readStorage(disk: ReadableDisk, options: ReadOptions): ReadStora
     throw new DamageError(`the end of the log is missing: it does not reach ${newest?.name}`);
   }
   const base = isReplaced ? { index: snapshot.index, term: snapshot.term } : log.base;
-  const entries = isReplaced ? [] : log.entries;
+  const entries = isReplaced ? options.empty : log.entries;
   const hardState = withSnapshotTerm(log.hardState, snapshot);
   const saved = { hardState, snapshot, base, entries, recoveringAs };
   return { saved, snapshotName: newest?.name ?? null, log, found, isReplaced };
@@ -130,7 +159,11 @@ export function openStorage(
 }
 
 /** Reads the log, without the segments that the newest snapshot makes unnecessary. */
-function readLog(disk: ReadableDisk, found: FoundSnapshots, options: ReadOptions): RecoveredLog {
+function readLog<List>(
+  disk: ReadableDisk,
+  found: FoundSnapshots,
+  options: ListOptions<List>,
+): RecoveredLog<List> {
   const index = found.newest?.meta.index ?? ZERO_POSITION.index;
   const ahead: ReadSegments = options.readSegments ?? new Map();
   const sequences = disk.list().flatMap((name) => segmentSequence(name) ?? []);
@@ -151,7 +184,7 @@ function readLog(disk: ReadableDisk, found: FoundSnapshots, options: ReadOptions
   const start = oldest && startOf(disk, oldest.sequence);
   // Without its snapshot, a log may be too large for the memory. It is refused before it is loaded.
   if (start && start.position.index > index) usableLog(checkLog(files), found, isRecovering);
-  const log = usableLog(recoverLog(files, index - COVERED_ENTRIES_MAX), found, isRecovering);
+  const log = usableLog(options.recover(files, index - COVERED_ENTRIES_MAX), found, isRecovering);
   ahead.clear();
   // If the recovered log starts in a later segment, a reset has replaced all earlier segments.
   const kept = log.segments[0]?.sequence === first ? covered : [];

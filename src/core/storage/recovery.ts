@@ -97,8 +97,8 @@ export function recoverLog(files: readonly SegmentFile[], dropTo = 0): LogOrProb
 }
 
 /** Makes the same checks as `recoverLog`, but leaves the entries on disk. */
-export function checkLog(files: readonly SegmentFile[]): LogOrProblem<EntryRanges> {
-  return recoverWith(files, () => new Replay(new EntryRanges(), 0));
+export function checkLog(files: readonly SegmentFile[], dropTo = 0): LogOrProblem<EntryRanges> {
+  return recoverWith(files, () => new Replay(new EntryRanges(), dropTo));
 }
 
 function recoverWith<List extends EntryCollector>(

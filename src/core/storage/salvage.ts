@@ -1,16 +1,17 @@
 /** Reads what is left of a damaged data directory, without changing it. */
 import type { Entry } from "../raft/entry.ts";
-import type { SavedState } from "../raft/options.ts";
+import type { Entries } from "../raft/entry-list.ts";
 import { asTerm, type Position, ZERO_POSITION } from "../raft/types.ts";
 import type { ReadableDisk } from "./disk.ts";
 import { EntryRanges } from "./entry-ranges.ts";
 import { type ReadableBatch, readableBatches } from "./readable-batches.ts";
 import { segmentSequence } from "./segment.ts";
 import { newestSnapshot, snapshotPosition } from "./snapshot-files.ts";
+import { StoredEntries, type StoredState } from "./stored-entries.ts";
 
-export interface Salvaged {
+export interface Salvaged<List extends Entries = StoredEntries> {
   /** The newest intact snapshot, and the entries that follow it without a gap. */
-  readonly saved: SavedState;
+  readonly saved: StoredState<List>;
   readonly snapshotName: string | null;
   readonly damagedSnapshots: readonly string[];
   /** Intact entries beyond the damage. They are unusable, as they may depend on lost ones. */
@@ -23,7 +24,7 @@ interface SalvageOptions {
   /** Follows the name of each segment. */
   readonly suffix: "" | ".damaged";
   /** Whether no lost batch can have replaced these entries, given the last saved commit index. */
-  readonly isFinal: (kept: SavedState, committed: number) => boolean;
+  readonly isFinal: (kept: StoredState, committed: number) => boolean;
 }
 
 /** Throws StorageError if a file is of a newer version, or if the disk fails. */
@@ -31,18 +32,18 @@ export function salvage(disk: ReadableDisk, { suffix, isFinal }: SalvageOptions)
   const { newest, damaged } = newestSnapshot(disk);
   const snapshot = newest?.meta ?? null;
   const base = snapshot === null ? ZERO_POSITION : { index: snapshot.index, term: snapshot.term };
-  const entries: Entry[] = [];
+  const kept = new EntryRanges();
+  const entries = new StoredEntries(disk, kept);
   const stranded = new EntryRanges();
   const hardState = { term: base.term, vote: null };
   const saved = { hardState, snapshot, base, entries, recoveringAs: null };
   let [end, committed] = [base.index, 0];
   /** Whether the next entry on disk continues `saved`. Null if a gap leaves that open. */
   let isJoined = null as boolean | null;
-  const termAt = (index: number) =>
-    index === base.index ? base.term : entries[index - base.index - 1]?.term;
+  const termAt = (index: number) => (index === base.index ? base.term : kept.termAt(index));
   const restartAt = ({ index, term }: Position): void => {
     if (index <= base.index) {
-      entries.length = 0;
+      kept.dropFrom(0);
       stranded.dropFrom(0);
     }
     isJoined = termAt(index) === term;
@@ -65,14 +66,16 @@ export function salvage(disk: ReadableDisk, { suffix, isFinal }: SalvageOptions)
       while (stranded.last !== undefined && stranded.last.index >= entry.index) stranded.pop();
       isJoined = continues(entry);
       if (entry.index <= base.index) restartAt(entry);
-      else if (isJoined) entries.splice(entry.index - base.index - 1, Infinity, entry);
-      else stranded.push(entry, batch.address);
+      else if (isJoined) {
+        kept.dropFrom(entry.index - base.index - 1);
+        kept.push(entry, batch.address);
+      } else stranded.push(entry, batch.address);
     }
     if (isJoined) committed = batch.commit?.index ?? committed;
     hardState.term = batch.hardState?.term ?? hardState.term;
     end = (batch.entries.at(-1) ?? batch.reset ?? batch.position)?.index ?? end;
   }
-  hardState.term = asTerm(Math.max(hardState.term, (entries.at(-1) ?? base).term));
+  hardState.term = asTerm(Math.max(hardState.term, (kept.last ?? base).term));
   const damagedSnapshots = damaged.map(({ name }) => name);
   return {
     saved,

@@ -20,9 +20,10 @@ import {
   verifySnapshot,
 } from "../../core/storage/snapshot-files.ts";
 import { StorageError } from "../../core/storage/storage-error.ts";
+import { LogChangedError } from "../../core/storage/stored-entries.ts";
 import { adviceFor } from "./diagnosis/advice.ts";
 import { type Action, decide, type NodeFacts } from "./diagnosis/decision.ts";
-import { readDirectory } from "./diagnosis/report.ts";
+import { checkDirectory } from "./diagnosis/report.ts";
 import { nodeDirectoryOf } from "./directory/data-directory.ts";
 import { classifyNodeFiles } from "./directory/file-names.ts";
 
@@ -56,7 +57,8 @@ export function inspect(path: string): Inspection {
       return inspectDisk(new ReadOnlyNodeDisk(nodeDirectoryOf(path)), path);
     } catch (error) {
       const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException;
-      if (code !== "ENOENT" || read === READS_MAX) throw error;
+      const hasChanged = code === "ENOENT" || error instanceof LogChangedError;
+      if (!hasChanged || read === READS_MAX) throw error;
     }
   }
 }
@@ -73,17 +75,11 @@ export function checkIsDirectory(path: string): void {
  */
 export function inspectDisk(disk: ReadableDisk, path: string): Inspection {
   let previous = "";
-  // A variable of the loop would keep one copy of the log in memory while the next is read.
-  const attempt = (): Inspection | null => {
+  for (let read = 1; read < READS_MAX; read++) {
     const found = inspectOnce(disk, path);
     const problems = found.problems.join();
     if (problems === "" || problems === previous) return found;
     previous = problems;
-    return null;
-  };
-  for (let read = 1; read < READS_MAX; read++) {
-    const found = attempt();
-    if (found !== null) return found;
   }
   return inspectOnce(disk, path);
 }
@@ -92,7 +88,7 @@ export function inspectDisk(disk: ReadableDisk, path: string): Inspection {
 function inspectOnce(disk: ReadableDisk, path: string): Inspection {
   const names = disk.list();
   const { snapshots, covered, problems } = checkFiles(disk);
-  const report = readDirectory(disk);
+  const report = checkDirectory(disk);
   // A damaged identity, or a log that was set aside, is reported even without other files.
   if (!report.isDataDirectory && ["none", "joining"].includes(classifyNodeFiles(names))) {
     throw new StorageError(`${path} is not a node's data directory${etcdHintFor(path)}`);
@@ -108,7 +104,7 @@ function inspectOnce(disk: ReadableDisk, path: string): Inspection {
   const entriesBetween = (from: number, to: number): LazyEntries =>
     concatEntries(
       covered.between(from, Math.min(to, saved.base.index)).readFrom(disk),
-      [...saved.entries].filter(({ index }) => index >= from && index <= to),
+      saved.entries.ranges.between(from, to).readFrom(disk),
       stranded.between(Math.max(from, last.index + 1), to).readFrom(disk),
     );
   const decision = decide(report);

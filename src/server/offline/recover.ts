@@ -82,7 +82,9 @@ export async function recover(
   if (!existsSync(dataDir)) throw new StorageError(`${dataDir} does not exist: ${SURVIVOR_HINT}`);
   const path = nodeDirectoryOf(dataDir);
   return withLockedDisk(path, async (disk) => {
-    const report = readDirectory(disk, config.name);
+    const found = readDirectory(disk, config.name);
+    // A salvaged log is still in the files that the recovery replaces.
+    const report = { ...found, saved: { ...found.saved, entries: [...found.saved.entries] } };
     const id = checkSurvivor(report, config);
     const { identity: old, intact } = report;
     const kept =

@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { checkLog, recoverLog } from "../../../src/core/storage/recovery.ts";
 import { segmentSequence } from "../../../src/core/storage/segment.ts";
+import { LogChangedError, StoredEntries } from "../../../src/core/storage/stored-entries.ts";
 import { Prng } from "../../support/prng.ts";
 import { entries, hardState, openRig, writeNow } from "./fixtures.ts";
 
@@ -46,5 +47,17 @@ test("selections and unions have each entry once, in order", () => {
       return (index >= from && index <= to) || (term - position.term || index - position.index) > 0;
     });
     expect([union.length, ...union.readFrom(disk)]).toEqual([expected.length, ...expected]);
+  }
+});
+
+test("stored entries behave like an array, and never skip an entry", () => {
+  for (let seed = 0; seed < 10; seed++) {
+    const { disk, loaded, checked } = randomLog(new Prng(`stored ${seed}`));
+    const [stored, expected] = [new StoredEntries(disk, checked.entries), [...loaded.entries]];
+    expect([...stored]).toEqual(expected);
+    for (let place = -expected.length - 1; place <= expected.length; place++)
+      expect(stored.at(place)).toEqual(expected.at(place));
+    for (const name of disk.list()) disk.corrupt(name, new Uint8Array());
+    expect(() => [...stored]).toThrow(LogChangedError);
   }
 });

@@ -28,7 +28,7 @@ const SEGMENT_BYTES = 256 * 1024;
 const MEASURED_SEGMENT = segmentName(SEGMENTS - 4);
 
 /** Each segment has one entry. Both snapshots are near the end of the log. */
-async function directoryWithBacklog(): Promise<string> {
+async function directoryWithBacklog({ isFromEntryOne = false } = {}): Promise<string> {
   const folder = temporaryFolder();
   const dataDir = join(folder, "n1");
   const config = { name: "n1", dataDir, peerUrl: "http://127.0.0.1:5001", initialCluster: null };
@@ -37,6 +37,11 @@ async function directoryWithBacklog(): Promise<string> {
     const storage = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES, isArchived: true });
     const data = encodeCommand(put("k", "x".repeat(SEGMENT_BYTES)));
     let entry = storage.saved.entries.at(-1);
+    if (isFromEntryOne) {
+      entry = { ...entry, index: 0 };
+      const write = { ...EMPTY_WRITE, reset: { index: 0, term: 0 } };
+      await waitUntilDurable((done) => storage.wal.write(write, done));
+    }
     for (let left = SEGMENTS; left > 0; left--) {
       entry = makeEntry({ ...entry, index: entry.index + 1, data });
       const write = { ...EMPTY_WRITE, entries: [entry] };
@@ -123,20 +128,24 @@ function beforeReads(listener: (name: string) => void): void {
   });
 }
 
-test.for(Object.keys(FAULTS))("no reader keeps the retained log, with %s", async (fault) => {
-  const dataDir = await directoryWithBacklog();
-  await FAULTS[fault](dataDir);
+async function expectLogOnDisk(dataDir: string, readers: readonly string[]): Promise<void> {
   let samples: number[] = [];
   // The first sample comes after the command has loaded its modules.
   beforeReads((name) => {
     if (samples.length === 0 || name.startsWith(MEASURED_SEGMENT)) samples.push(memoryInUse());
   });
-  for (const [name, read] of Object.entries(READERS)) {
+  for (const name of readers) {
     samples = [];
-    await read(dataDir);
+    await READERS[name](dataDir);
     const segmentsKept = Math.max(0, ...samples.map((bytes) => bytes - samples[0])) / SEGMENT_BYTES;
     expect.soft(segmentsKept, name).toBeLessThan(SEGMENTS / 2);
   }
+}
+
+test.for(Object.keys(FAULTS))("no reader keeps the retained log, with %s", async (fault) => {
+  const dataDir = await directoryWithBacklog();
+  await FAULTS[fault](dataDir);
+  await expectLogOnDisk(dataDir, Object.keys(READERS));
 });
 
 describe("inspect", () => {
@@ -162,6 +171,17 @@ describe("inspect", () => {
       problems: [`${segmentName(20)}, byte 0: the batch's checksum is wrong`],
     });
   });
+
+  test.for(["no damage", "a damaged retained segment"])(
+    "does not keep a log that replaces all snapshots, with %s",
+    async (fault) => {
+      const dataDir = await directoryWithBacklog({ isFromEntryOne: true });
+      damageSnapshots(dataDir, Infinity);
+      FAULTS[fault](dataDir);
+      await expectLogOnDisk(dataDir, ["inspect of all entries"]);
+      expect((await inspect(dataDir, "--from=1", "--to=3")).indexes).toEqual([1, 2, 3]);
+    },
+  );
 
   test("warns of entries that a running node removes before they are printed", async () => {
     const dataDir = await directoryWithBacklog();

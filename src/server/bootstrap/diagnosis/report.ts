@@ -9,6 +9,7 @@ import {
   recoveringAs,
 } from "../../../core/driver/identity.ts";
 import type { Entry } from "../../../core/raft/entry.ts";
+import type { Entries } from "../../../core/raft/entry-list.ts";
 import { decodeConfiguration, memberOf } from "../../../core/raft/membership.ts";
 import type { SavedState } from "../../../core/raft/options.ts";
 import { isRecovering } from "../../../core/raft/recovering.ts";
@@ -20,14 +21,26 @@ import {
   EntryRanges,
   type LazyEntries,
 } from "../../../core/storage/entry-ranges.ts";
-import { isOnlyVoter, type ReadStorage, readStorage } from "../../../core/storage/open.ts";
+import {
+  checkStorage,
+  isOnlyVoter,
+  type ReadOptions,
+  type ReadStorage,
+  readStorage,
+} from "../../../core/storage/open.ts";
 import { salvage, type Salvaged } from "../../../core/storage/salvage.ts";
 import { DamageError } from "../../../core/storage/storage-error.ts";
+import type { StoredEntries, StoredState } from "../../../core/storage/stored-entries.ts";
 import { LAYOUT_FILE } from "../directory/member-directory.ts";
 import type { NodeFacts } from "./decision.ts";
 import { hasRunIn } from "../directory/file-names.ts";
 
-export interface DirectoryReport extends NodeFacts, Salvaged {
+type StorageReader<List extends Entries> = (
+  disk: ReadableDisk,
+  options: ReadOptions,
+) => ReadStorage<List>;
+
+export interface DirectoryReport<List extends Entries = Entries> extends NodeFacts, Salvaged<List> {
   /** What a start would load. Null if that is not the whole log. */
   readonly intact: ReadStorage | null;
   /** Whether it has a readable identity, or files that only a running node writes. */
@@ -39,13 +52,26 @@ export interface DirectoryReport extends NodeFacts, Salvaged {
  * newer version, or if the disk fails.
  */
 export function readDirectory(disk: ReadableDisk, name: NodeId | null = null): DirectoryReport {
+  return reportOn(disk, name, readStorage);
+}
+
+/** Like `readDirectory`, but leaves even an intact log on disk. */
+export function checkDirectory(disk: ReadableDisk): DirectoryReport<StoredEntries> {
+  return reportOn(disk, null, checkStorage);
+}
+
+function reportOn<List extends Entries>(
+  disk: ReadableDisk,
+  name: NodeId | null,
+  reader: StorageReader<List>,
+): DirectoryReport<List | StoredEntries> {
   const names = disk.list();
   const [identity, identityDamage] = orDamage(() => readIdentity(disk));
   const [peers] = names.includes(PEERS_FILE) ? orDamage(() => readPeers(disk)) : [null];
   const [intact, damage] =
     identity === null
       ? [null, identityDamage ?? `${IDENTITY_FILE} is missing`]
-      : orDamage(() => readIntactLog(disk, identity));
+      : orDamage(() => readIntactLog(disk, identity, reader));
   const log = newestLog(disk, identity, intact);
   const membership = newestConfiguration(log.saved, log.stranded.readFrom(disk), identity);
   const members = membership.configuration?.members ?? [];
@@ -80,37 +106,48 @@ function orDamage<Value>(read: () => Value): [Value, null] | [null, damage: stri
 }
 
 /** Makes the same checks as a start. */
-function readIntactLog(disk: ReadableDisk, identity: NodeIdentity): ReadStorage & Salvaged {
+function readIntactLog<List extends Entries>(
+  disk: ReadableDisk,
+  identity: NodeIdentity,
+  reader: StorageReader<List>,
+): ReadStorage<List> & Salvaged<List> {
   const { id, joined, incarnation } = identity;
   if (joined) requireLog(disk, incarnation);
-  const read = readStorage(disk, { id, recoveringAs: recoveringAs(identity) });
+  const read = reader(disk, { id, recoveringAs: recoveringAs(identity) });
   return { ...read, damagedSnapshots: [], stranded: new EntryRanges(), reached: 0 };
 }
 
-function newestLog(
+function newestLog<List extends Entries>(
   disk: ReadableDisk,
   identity: NodeIdentity | null,
-  intact: Salvaged | null,
-): Salvaged {
+  intact: Salvaged<List> | null,
+): Salvaged<List | StoredEntries> {
   const epoch = epochOf(identity);
-  const isFinal = (saved: SavedState, committed: number): boolean => {
+  const isFinal = (saved: StoredState, committed: number): boolean => {
     if (predatesRecover(saved, epoch)) return false;
     const { configuration } = newestConfiguration(saved, [], identity);
     const isAlone = configuration !== null && isOnlyVoter(configuration, identity?.id);
     return lastOf(saved).index <= committed || isAlone;
   };
-  const log = intact ?? salvage(disk, { isFinal, suffix: "" });
+  const isNewDamage =
+    intact === null && identity !== null && isMarkedBy(disk, identity.incarnation);
+  if (isNewDamage && !isRecovering(identity))
+    return withoutDropped(salvage(disk, { isFinal, suffix: "" }), epoch);
+  const log: Salvaged<List | StoredEntries> = intact ?? salvage(disk, { isFinal, suffix: "" });
   if (identity === null) return log;
-  const isNewDamage = intact === null && isMarkedBy(disk, identity.incarnation);
-  if (isRecovering(identity) || (!isNewDamage && isRecoverUnfinished(log, epoch))) {
+  if (isRecovering(identity) || isRecoverUnfinished(log, epoch)) {
     // Until a repair is complete, the log that was set aside may be the only copy of some writes.
     const setAside = salvage(disk, { isFinal, suffix: ".damaged" });
     const isNewer = isLater(lastOf(setAside.saved), lastOf(log.saved));
     return isNewer ? withLossOf(setAside, log) : withLossOf(log, setAside);
   }
-  if (!isNewDamage || !predatesRecover(log.saved, epoch)) return log;
-  // The damage has uncovered entries that an earlier `recover` dropped.
-  const entries = [...log.saved.entries].filter(({ index }) => index < epoch);
+  return log;
+}
+
+/** Damage can uncover entries that an earlier `recover` dropped. */
+function withoutDropped(log: Salvaged, epoch: number): Salvaged {
+  if (!predatesRecover(log.saved, epoch)) return log;
+  const entries = log.saved.entries.between(0, epoch - 1);
   return { ...log, saved: { ...log.saved, entries } };
 }
 
@@ -119,17 +156,20 @@ function epochOf(identity: NodeIdentity | null): number {
 }
 
 /** `quorate recover` replaces even committed entries, by a configuration at the node's epoch. */
-function predatesRecover({ entries }: SavedState, epoch: number): boolean {
-  return [...entries].some(({ index, kind }) => index === epoch && kind !== "config");
+function predatesRecover({ entries }: StoredState, epoch: number): boolean {
+  return [...entries.between(epoch, epoch)].some(({ kind }) => kind !== "config");
 }
 
 /** `quorate recover` writes the identity, and then a log that ends one entry after the epoch. */
-function isRecoverUnfinished({ saved, reached }: Salvaged, epoch: number): boolean {
+function isRecoverUnfinished({ saved, reached }: Salvaged<Entries>, epoch: number): boolean {
   return lastOf(saved).index < epoch && reached <= epoch + 1;
 }
 
 /** Adds the unusable entries that only `other` has. */
-function withLossOf(log: Salvaged, other: Salvaged): Salvaged {
+function withLossOf<List extends Entries>(
+  log: Salvaged<List>,
+  other: Salvaged<Entries>,
+): Salvaged<List> {
   const lost = other.stranded.laterThan(lastOf(log.saved));
   if (lost.length === 0) return log;
   const stranded = log.stranded.union(lost);
