@@ -4,7 +4,12 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { decodeCommand, decodeType } from "../core/kv/commands/command.ts";
-import { loggedClock, type WallClock } from "../core/kv/mvcc/wall-clocks.ts";
+import {
+  CLOCK_SKEW_MS,
+  loggedClock,
+  type WallClock,
+  WallClocks,
+} from "../core/kv/mvcc/wall-clocks.ts";
 import type { KvStore } from "../core/kv/store.ts";
 import type { Entry } from "../core/raft/entry.ts";
 import type { EntryId } from "./archive-format.ts";
@@ -24,6 +29,8 @@ export interface LogClocks {
   readonly clocks: readonly WallClock[];
   /** The cluster time up to which no clock is missing. */
   readonly until: number;
+  /** Whether entries after the last clock are missing. They may have corrected it. */
+  readonly isLastInDoubt: boolean;
 }
 
 /** Reads the clocks of a backup, and of the parts after it up to the cluster time `needed`. */
@@ -34,17 +41,34 @@ export async function readClocks(
 ): Promise<LogClocks> {
   const clocks = [...store.times.clocks.logged];
   let [last, unbroken] = [meta, meta];
+  let isLastInDoubt = false;
   for await (const { entries } of last.time < needed ? parts : []) {
     for (const entry of entries) {
       if (entry.index <= last.index) continue;
+      if (entry.index > last.index + 1) isLastInDoubt = true;
       last = entry;
       if (entry.index === unbroken.index + 1) unbroken = entry;
       const clock = clockOf(entry);
       if (clock !== null) clocks.push(clock);
+      isLastInDoubt &&= clock === null;
     }
     if (last.time >= needed) break;
   }
-  return { generation, bumpRevision: store.bumpRevision, clocks, until: unbroken.time };
+  return {
+    generation,
+    bumpRevision: store.bumpRevision,
+    clocks,
+    until: unbroken.time,
+    isLastInDoubt,
+  };
+}
+
+/** Whether the last clock has jumped over `time`, and a hole hides whether that was an outage. */
+export function isInDoubtfulJump({ clocks, isLastInDoubt }: LogClocks, time: number): boolean {
+  const last = clocks.at(-1);
+  if (!isLastInDoubt || last === undefined) return false;
+  const isBeforeLast = time < last.since + last.offset - CLOCK_SKEW_MS;
+  return isBeforeLast && new WallClocks(clocks).rangeOf(time).from === last.since;
 }
 
 /** Returns false for two logs, as after a rollback that the location has recorded as a gap. */
@@ -63,5 +87,6 @@ export function isOneLog(one: LogClocks, other: LogClocks): boolean {
 export function joinClocks(own: LogClocks, later: LogClocks | null): LogClocks {
   if (later === null || !isOneLog(own, later)) return own;
   const known = later.clocks[0]?.since ?? Number.POSITIVE_INFINITY;
-  return { ...own, clocks: [...own.clocks.filter(({ since }) => since < known), ...later.clocks] };
+  const clocks = [...own.clocks.filter(({ since }) => since < known), ...later.clocks];
+  return { ...own, clocks, isLastInDoubt: later.isLastInDoubt };
 }

@@ -5,7 +5,13 @@ import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import { formatTime } from "../lib/time.nodejs.ts";
 import { OperatorError } from "../lib/operator-error.ts";
 import { ambiguityMessage } from "../service/history.ts";
-import { isOneLog, joinClocks, type LogClocks, readClocks } from "./archive-clocks.ts";
+import {
+  isInDoubtfulJump,
+  isOneLog,
+  joinClocks,
+  type LogClocks,
+  readClocks,
+} from "./archive-clocks.ts";
 import {
   archiveFolder,
   beginsFork,
@@ -205,6 +211,12 @@ export class Replay {
       throw new OperatorError(`there was no revision ${revision}: use ${store.revision}`);
     // A backup has everything that was written before the time in its name.
     const end = isReached || time === backup.at ? null : this.#describeEnd(state);
+    if (time !== null && this.#later !== null && isInDoubtfulJump(this.#later, time)) {
+      throw new OperatorError(
+        "the logged clock jumps over that time, and missing log entries hide whether the cluster " +
+          `was down or the clock was wrong. ${this.#lastRestorable(state)}`,
+      );
+    }
     if (end !== null && Number.isFinite(revision))
       throw new OperatorError(`${end}: use that revision or an earlier one${this.#hint}`);
     const begun = listing.labels.at(-1)?.revision ?? 0;

@@ -266,6 +266,19 @@ test("a clock that was ahead for one write is corrected, or its time is refused"
   await expect(revisionAt(at(152.5))).rejects.toThrow("choose a revision from 10 to 12");
 });
 
+test("a time that a clock has skipped is refused if its correction may be lost", async () => {
+  const { add, writePart, revisionAt, digests, store } = await archive();
+  add(91_000, "command", encodeCommand({ type: "time", unixMs: NOON + 900_000 }));
+  digests[9] = store.digest;
+  await writePart(19);
+  expect(await revisionAt(at(105))).toBe(9);
+  add(93_000, "command", encodeCommand({ type: "time", unixMs: NOON + 93_000 }));
+  add(100_000, "command", encodeCommand(put("a", "after the hole")));
+  await writePart(21);
+  await expect(revisionAt(at(105))).rejects.toThrow(/clock was wrong.*is revision 9/);
+  expect(await revisionAt(at(85))).toBe(8);
+});
+
 test("the wrong digest of a diverged writer is ignored once a later part matches", async () => {
   const { parts, revisionAt } = await archive();
   flip(parts[3], 6);
