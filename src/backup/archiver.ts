@@ -267,6 +267,8 @@ export class Archiver implements BackupHealth {
   async #append(place: ArchivePlace, after: Point): Promise<boolean> {
     const context = { tail: this.#listed, isStopping: this.#isStopping };
     const { lastIndex } = this.#queue;
+    const fullBytes = partBytesOf(this.#deps.settings);
+    const isSmall = this.#claims.partBytes < fullBytes;
     const end = await this.#writer.append(place, after, context);
     const listedEnd = this.#listed.end;
     if (end === null || listedEnd === null || comparePoints(listedEnd, after) < 0) return false;
@@ -275,7 +277,7 @@ export class Archiver implements BackupHealth {
       return this.#isStopping;
     }
     this.#setView({ ...this.#listed, end });
-    return end.index < lastIndex || this.#queue.bytes >= partBytesOf(this.#deps.settings);
+    return (isSmall && end.index < lastIndex) || this.#queue.bytes >= fullBytes;
   }
 
   get #listed(): View {
