@@ -122,7 +122,7 @@ export class ArchiveQueue {
     return next === null ? this.ageMs : this.#age.of(next);
   }
 
-  /** Takes the entries that were applied since the last call. Returns whether they fill a part. */
+  /** Takes the entries that were applied since the last call. Returns whether a tick is due. */
   collect(): boolean {
     const { source, settings } = this.#deps;
     const { core, store } = source;
@@ -151,7 +151,8 @@ export class ArchiveQueue {
     }
     while (memoryBetween(this.#cacheBase, this.#last) > settings.queueBytesMax)
       this.#evict(Math.ceil(this.#cache.length / 4));
-    return this.#fullParts > fullParts;
+    const hasSkipped = after > previous.index;
+    return hasSkipped || this.#fullParts > fullParts;
   }
 
   /** Returns null if the entry was dropped, is not applied yet, or needs `find` first. */
