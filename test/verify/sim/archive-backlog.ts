@@ -68,6 +68,8 @@ export class BacklogRun extends ArchiveCluster {
     );
     if (!hasCaughtUp && isPossible)
       this.#violate("shrinks", `the archive is still ${this.trueLagMs} ms behind`);
+    // The bytes of a running upload are counted, but not stored yet.
+    while (location.isUploading && events.now < deadline) await this.runFor(settings.partMs);
     const ratio = (location.uploadedBytes - uploaded) / (this.storedBytes() - stored);
     if (ratio > 1.5) this.#violate("uploads", `each byte was uploaded ${ratio.toFixed(1)} times`);
     assert(this.violations.size === 0, [...this.violations.values()].join("; "));

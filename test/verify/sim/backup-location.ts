@@ -44,6 +44,10 @@ export class SimLocation {
     this.#random = random;
   }
 
+  get isUploading(): boolean {
+    return this.#linkFreeAt > this.#events.now;
+  }
+
   /** Removes or truncates a file, preferably a recent one. Returns what it has done. */
   damage(): string {
     const names = [...this.files.keys()];
