@@ -91,7 +91,7 @@ function split(files: Pick<Timeline, "target" | "cluster" | "listing" | "backups
     const isFork = beginsFork(starts, first);
     const before = isFork ? undefined : timelines.at(-1);
     // An earlier release looked up revisions in all generations.
-    const lastRevision = listing.starts.some(({ generation }) => generation < first) ? 0 : Infinity;
+    const lastRevision = hadStartsBefore(listing, first) ? 0 : Infinity;
     const parent = before && { timeline: before, lastRevision, hasEnded: true };
     const own = { backups, listing: { ...listing, parts, labels, starts }, parent: parent ?? null };
     timelines.push({ ...files, ...own, isFork, all: [] });
@@ -104,7 +104,8 @@ function split(files: Pick<Timeline, "target" | "cluster" | "listing" | "backups
  * archives, a generation that repeats log indexes may be from another log. So may one that has lost
  * its start.
  */
-function cutsOf({ parts, labels, starts }: Listing): readonly number[] {
+function cutsOf(listing: Listing): readonly number[] {
+  const { parts, labels, starts } = listing;
   // A fork may have lost its only label.
   const forks = starts.filter(({ isFork }) => isFork).map((start) => ({ ...start, index: 0 }));
   const generations = Map.groupBy([...labels, ...parts, ...forks], ({ generation }) => generation);
@@ -112,10 +113,16 @@ function cutsOf({ parts, labels, starts }: Listing): readonly number[] {
   const cuts = [...generations].filter(([generation, [first]]) => {
     const isRepeated = ({ index }: Place): boolean => index > (first?.index ?? 0);
     const isFork = recorded.get(generation)?.some((start) => start.isFork);
-    const isStartLost = recorded.has(generation - 1);
+    const hasPrevious = recorded.has(generation - 1) || generations.has(generation - 1);
+    const isStartLost = hasPrevious && hadStartsBefore(listing, generation);
     return isFork ?? (isStartLost || generations.get(generation - 1)?.some(isRepeated));
   });
   return cuts.map(([generation]) => generation).sort((one, other) => one - other);
+}
+
+/** Whether the cluster recorded starts before a generation. Origins came with the same release. */
+function hadStartsBefore({ starts, origin }: Listing, generation: number): boolean {
+  return origin !== null || starts.some((start) => start.generation < generation);
 }
 
 function findParent(child: Timeline, all: readonly Timeline[]): Parent | null {

@@ -274,6 +274,14 @@ test("a generation that has lost its start is not taken for a gap", async () => 
   expect(await valueAt(a.folder, "latest")).toBe("n5");
 });
 
+test("a rollback of a restored cluster is not taken for a gap if all starts are lost", async () => {
+  const b = await firstCluster().restore("bb", "latest", { at: 100, keeps: true });
+  b.write("b5");
+  (await b.rollBack(5, { at: 200, record: "nothing" })).write("n6");
+  expect(await valueAt(b.backup, "latest")).toBe("b5");
+  expect(await valueAt(b.folder, "latest")).toBe("n6");
+});
+
 test.for([
   ["one after the other", 600_000, [1, 0]],
   ["side by side", 1_000, [0, 0]],
