@@ -19,6 +19,8 @@ const FIRST_PART_BYTES = MIB;
 const REPLAY_BYTES = 512 * MIB;
 /** How many ticks a node waits for each node ranked before it to begin a backup, and to end it. */
 const PATIENCE_TICKS = { begin: 3, end: 30 };
+/** In a backlog, a backup shares the link with the parts of up to two generations. */
+const BACKLOG_SLOWDOWN = 3;
 
 /** The same wait during a stop. Members often stop together, and one backup serves them all. */
 const STOP_PATIENCE_MS = 1_000;
@@ -182,7 +184,8 @@ export function patienceMs(situation: Situation, need: Need): number {
   if (isStopping)
     return isUrgent(need) ? (rank ?? voters) * STOP_PATIENCE_MS : Number.POSITIVE_INFINITY;
   const tickMs = tickMsOf(settings);
-  const endMs = need === "regular" ? settings.backupMs : PATIENCE_TICKS.end * tickMs;
+  const slowdown = situation.queue.bytes > partBytesOf(settings) ? BACKLOG_SLOWDOWN : 1;
+  const endMs = need === "regular" ? settings.backupMs : slowdown * PATIENCE_TICKS.end * tickMs;
   const eachMs = survey.isBackupPending ? endMs : PATIENCE_TICKS.begin * tickMs;
   // Another node may still have the entries of a gap. Each of them gets its turn to append first.
   const gapMs = need === "gap" && !situation.isGapFinal ? (voters + 1) * settings.partMs : 0;
