@@ -2,7 +2,6 @@
  * The columns of the table. Each client starts to wait at the victim, and returns `change`, which
  * makes the awaited change at a healthy member, and `outcome`, which is null while it still waits.
  */
-import { vi } from "vitest";
 import { QuorateClient } from "../../../src/client/index.ts";
 import { Election } from "../../../src/etcd/proto/election_pb.ts";
 import { Watch } from "../../../src/etcd/proto/etcd_pb.ts";
@@ -45,10 +44,19 @@ function pendingRequest({ victim }, path, options = {}) {
 
 async function longPoll(cluster, key, path) {
   const { revision, change } = await keyToChange(cluster, key);
-  const watch = vi.spyOn(cluster.victim.parts.service, "watch");
+  const { service } = cluster.victim.parts;
+  const watch = service.watch.bind(service);
+  // A spy would lose its calls whenever a concurrent test starts.
+  let isWaiting = false;
+  service.watch = (request, ...rest) => {
+    isWaiting ||= key.startsWith(request.selection.key);
+    return watch(request, ...rest);
+  };
   const outcome = pendingRequest(cluster, `${path}since=${revision}&wait=60s`);
-  const isOwn = ([{ selection }]) => key.startsWith(selection.key);
-  await until("the poll waits", () => watch.mock.calls.some(isOwn));
+  await until("the poll waits", () => {
+    if (outcome() !== null) throw new Error(`the poll has ended early, with ${outcome()}`);
+    return isWaiting;
+  });
   return { change, outcome };
 }
 
