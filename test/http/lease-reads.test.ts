@@ -102,9 +102,9 @@ describe("with a lease", () => {
   });
 
   test("reads fail after the lease expires", async () => {
-    const { leader } = await start(LEASE_MS);
+    const { leader, node } = await start(LEASE_MS);
     await eventually(async () => expect(modeOf(await leased(leader))).toBe("200 lease"));
-    lab.isLost = ({ type }) => type === "heartbeatResponse" || type === "heartbeat";
+    lab.cut(node.id);
     const end = performance.now() + 2 * LEASE_MS;
     await eventually(() => expect(performance.now()).toBeGreaterThan(end));
     const late = await leased(leader, "/keys/k/", "50ms");
