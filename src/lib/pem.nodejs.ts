@@ -1,6 +1,7 @@
 /** Reads PEM files: certificates, keys and revocation lists. */
 import { InputError } from "./input-error.ts";
-import { lineAt, readFileBytes, uncheckedUtf8 } from "./text.nodejs.ts";
+import { readFileBytes, uncheckedUtf8 } from "./text.nodejs.ts";
+import { lineAt } from "./text.ts";
 
 /** The `openssl` command that converts each kind of file. */
 const CONVERTERS = { certificate: "x509", key: "pkey", "revocation list": "crl" } as const;

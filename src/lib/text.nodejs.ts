@@ -6,6 +6,7 @@ import { Buffer, isUtf8 } from "node:buffer";
 import { readFileSync } from "node:fs";
 import { bufferOf } from "./buffer.nodejs.ts";
 import { InputError } from "./input-error.ts";
+import { lineAt } from "./text.ts";
 
 const LINE_FEED = 0x0a;
 const BOM = Buffer.from("\ufeff");
@@ -127,11 +128,4 @@ async function* utf8Chunks(
 /** Strips the BOM and line ending from an environment variable that was read from a file. */
 export function trimEnvValue(value: string): string {
   return value.replace(/^\ufeff|[\r\n]+$/g, "");
-}
-
-/** The number of the line that contains the character at `offset`. */
-export function lineAt(text: string, offset: number): number {
-  let line = 1;
-  for (let at = 0; at < offset; at++) if (text.charCodeAt(at) === LINE_FEED) line++;
-  return line;
 }

@@ -16,9 +16,19 @@ export function printable(text: string, charactersMax: number): string {
 export function oneLine(text: string): string {
   return text.replace(/[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, (control) => {
     const escaped = JSON.stringify(control).slice(1, -1);
-    if (escaped !== control) return escaped;
-    return `\\u${control.charCodeAt(0).toString(16).padStart(4, "0")}`;
+    return escaped === control ? unicodeEscape(control) : escaped;
   });
+}
+
+export function unicodeEscape(character: string): string {
+  return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
+}
+
+/** The number of the line that contains the character at `offset`. */
+export function lineAt(text: string, offset: number): number {
+  let line = 1;
+  for (let at = 0; at < offset; at++) if (text[at] === "\n") line++;
+  return line;
 }
 
 /** Quotes a word for a shell. Control characters need `$'…'`, because the output escapes them. */

@@ -1,6 +1,7 @@
 /** Splits a file into JSON values, and tells an invalid entry from a file that is cut off. */
 import { InputError } from "../../lib/input-error.ts";
-import { jsonProblem, parseJson } from "../../lib/json.nodejs.ts";
+import { jsonProblem } from "../../lib/json-problem.ts";
+import { parseJson } from "../../lib/json.nodejs.ts";
 import { decodeLines } from "../../lib/text.nodejs.ts";
 
 /** A value, or the reason why it is invalid. `place` is where it begins, such as `line 3`. */

@@ -1,6 +1,6 @@
 /** Reads etcd's YAML configuration file. */
 import { parseAllDocuments } from "yaml";
-import { lineAt } from "../../../lib/text.nodejs.ts";
+import { lineAt } from "../../../lib/text.ts";
 import { nearestName } from "../../../lib/parse.ts";
 import { ConfigError, type RawSetting } from "../config.ts";
 import { etcdFlags } from "./flags.ts";
