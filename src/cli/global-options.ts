@@ -17,6 +17,11 @@ export function identityOption(): Option {
   return new Option("--identity <file>", "the secret keys of age for an encrypted backup");
 }
 
+/** A diff is for reading, often through a pager, so it is text in a pipe too. */
+export function diffOption(about: string): Option {
+  return new Option("--diff", `${about}; implies --output table`).implies({ output: "table" });
+}
+
 /** Returns the shared options. `moveGlobalOptionsAfterCommand` requires that each takes a value. */
 export function globalOptions(output = outputOption()): readonly Option[] {
   return [endpointsOption(), userOption(), ...tlsOptions(), timeoutOption(), output];

@@ -6,6 +6,11 @@ import { warnIfEmpty } from "./session.ts";
 import { formatLocalTime } from "./times.ts";
 import { type Change, formatChange } from "./commands/watch.ts";
 
+interface HistoryOptions extends HistoryQuery {
+  readonly limit?: number;
+  readonly diff?: boolean;
+}
+
 /** A change, or a run of deletions from `change.key` to `lastKey`. */
 interface Row {
   readonly change: Change;
@@ -21,28 +26,32 @@ const BATCH_ROWS = 400;
 export async function printHistory(
   source: HistorySource,
   output: Output,
-  { key: only, limit, since, prev: previous = false }: HistoryQuery & { readonly limit?: number },
+  { key: only, limit, since, prev: previous = false, diff = false }: HistoryOptions,
 ): Promise<void> {
+  const diffs = diff ? await import("./unified-diff.ts") : null;
   const print = async (rows: readonly Row[]): Promise<void> => {
     const times = await source.timesOf(rows.map(({ change }) => change));
     const width = formatLocalTime(Date.now()).length;
     for (const [at, { change, count, lastKey }] of rows.entries()) {
       const key = `${count} keys, from ${displayKey(change)} to ${lastKey}`;
       const shown: Change = count === 1 ? change : { ...change, key, keyEncoding: "utf8" };
-      const options = { output, previous: previous && count === 1 };
+      const options = { output, previous: previous && count === 1, hidesValue: diff };
       const { text, data, raw } = formatChange(shown, options);
       const time = times[at] ?? null;
       const [local, utc] = time === null ? ["-", null] : [formatLocalTime(time), formatTime(time)];
-      output.printUnescaped(`${local.padEnd(width)} ${text}`, { ...data, time: utc }, [
-        utc,
-        ...raw,
-      ]);
+      const result = {
+        text: `${local.padEnd(width)} ${text}`,
+        data: { ...data, time: utc },
+        raw: [utc, ...raw],
+      };
+      if (diffs === null) output.printResult(result);
+      else await diffs.printWithDiff(output, result, diffs.diffOfChange(change));
     }
   };
   const keepsLast = limit !== undefined && since === undefined;
   let rows: Row[] = [];
   let total = 0;
-  for await (const row of rowsOf(source.changes, output.format === "table")) {
+  for await (const row of rowsOf(source.changes, output.format === "table" && !diff)) {
     rows.push(row);
     if (keepsLast && rows.length > 2 * limit) rows = rows.slice(-limit);
     if (!keepsLast && ++total === limit) break;
@@ -54,7 +63,10 @@ export async function printHistory(
   warnIfEmpty(output, `there are no such changes in the history${advice}`);
 }
 
-async function* rowsOf(changes: HistorySource["changes"], isTable: boolean): AsyncGenerator<Row> {
+async function* rowsOf(
+  changes: HistorySource["changes"],
+  joinsDeletes: boolean,
+): AsyncGenerator<Row> {
   const single = (change: Change): Row => ({ change, count: 1, lastKey: change.key });
   /** The first deletions of the current run. */
   let run: Change[] = [];
@@ -66,7 +78,7 @@ async function* rowsOf(changes: HistorySource["changes"], isTable: boolean): Asy
       yield* rowsOfRun(run);
       [run, count] = [[], 0];
     }
-    if (!isTable || change.type === "put") yield single(change);
+    if (!joinsDeletes || change.type === "put") yield single(change);
     else if (++count <= LISTED_DELETES_MAX) run.push(change);
     lastKey = displayKey(change);
   }

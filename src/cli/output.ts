@@ -29,6 +29,13 @@ export interface OutputFlags {
 
 type Data = Readonly<Record<string, unknown>>;
 
+/** One result of a command in each output format. The text is escaped. */
+export interface Result {
+  readonly text: string;
+  readonly data: Data;
+  readonly raw: readonly unknown[];
+}
+
 /** An item of a list, in each format. */
 export interface ListItem {
   readonly row: Row;
@@ -71,6 +78,10 @@ export class Output {
   printUnescaped(text: string, data: Data, raw?: readonly unknown[]): void {
     this.#hasPrinted = true;
     this.#stream.write(`${this.format === "table" ? text : this.#machineReadable(data, raw)}\n`);
+  }
+
+  printResult({ text, data, raw }: Result): void {
+    this.printUnescaped(text, data, raw);
   }
 
   /** Prints a value alone: as text at a terminal, and byte for byte in a pipe. */
@@ -144,7 +155,7 @@ export function displayKey({ key, keyEncoding }: NamedKey): string {
 }
 
 /** Escapes control characters like `oneLine`, but keeps line feeds and tabs. */
-function escapeForTerminal(text: string): string {
+export function escapeForTerminal(text: string): string {
   return text.replace(/[^\n\t]+/g, oneLine);
 }
 

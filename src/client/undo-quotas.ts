@@ -1,6 +1,6 @@
 /**
  * Checks that the result of an undo fits the quotas, before anything is written. The command line
- * and the console share this file, so it imports only types.
+ * and the console share this file.
  */
 import type { Send, Step, Target } from "./undo.ts";
 

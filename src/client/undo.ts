@@ -1,7 +1,7 @@
 /**
  * Makes a prefix as it was: compares two ordered streams of keys, and writes the differences in
- * conditional transactions. The command line and the console share this file, so it imports
- * nothing. Keys and values are byte strings, with one character per byte.
+ * conditional transactions. The command line and the console share this file. Keys and values are
+ * byte strings, with one character per byte.
  */
 
 /** Sends a request, and resolves to its JSON. Errors have `code` and `status`. */
@@ -46,6 +46,8 @@ export interface Step {
   readonly currentBytes: number;
   /** 1 if the key gets a TTL, and -1 if it loses one. */
   readonly addedTtls: number;
+  /** The value that the step replaces. It is present only on request. */
+  readonly currentValue?: string;
 }
 
 /**
@@ -126,6 +128,7 @@ export async function* keysAt(
 export async function* stepsBetween(
   earlier: AsyncIterator<KeyState, void>,
   current: AsyncIterator<KeyState, void>,
+  { withCurrentValues = false }: { readonly withCurrentValues?: boolean } = {},
 ): AsyncGenerator<Step, void, void> {
   const next = async (keys: typeof earlier) => (await keys.next()).value ?? null;
   let [old, now] = [await next(earlier), await next(current)];
@@ -133,7 +136,8 @@ export async function* stepsBetween(
     const isOld = old !== null && (now === null || old.key <= now.key);
     const isNow = now !== null && (old === null || now.key <= old.key);
     const step = stepOf(isOld ? old : null, isNow ? now : null);
-    if (step !== null) yield step;
+    const currentValue = withCurrentValues && isNow ? now?.value : undefined;
+    if (step !== null) yield currentValue === undefined ? step : { ...step, currentValue };
     if (isOld) old = await next(earlier);
     if (isNow) now = await next(current);
   }

@@ -1,7 +1,8 @@
-/** A node of the built program starts without the packages of optional features. */
+/** The built program starts without the packages of optional features. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { CliFixture } from "../cli/fixture.ts";
 import { CliProcess } from "../cli/run.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { freePorts } from "../support/ports.ts";
@@ -12,6 +13,7 @@ const DEFERRED = [
   "@aws-sdk/",
   "@peculiar/",
   "age-encryption/",
+  "diff/",
   "jose/",
   "msgpackr-extract/",
   "pino-pretty/",
@@ -28,6 +30,28 @@ function recordingLoads(file: string) {
     } });`;
   return { NODE_OPTIONS: `--import="data:text/javascript,${encodeURIComponent(code)}"` };
 }
+
+function loadsIn(list: string) {
+  const urls = new Set(readFileSync(list, "utf8").trim().split("\n"));
+  const code = [...urls].map((url) => readFileSync(new URL(url), "utf8")).join("\n");
+  return { urls, code, isLoaded: (path: string) => code.includes(`\n// node_modules/${path}`) };
+}
+
+test("commands load the diff code only with --diff", async () => {
+  const cli = await CliFixture.start({ size: 1 });
+  onTestFinished(() => cli.end());
+  const loadsDiff = async (command: string) => {
+    const list = join(temporaryFolder(), "loaded");
+    const args = [...command.split(" "), "-e", cli.endpoints, "--timeout", "60s"];
+    const { code, stderr } = await new CliProcess(args, { env: recordingLoads(list) }).ended;
+    expect(code, stderr).toBe(0);
+    return loadsIn(list).isLoaded("diff/");
+  };
+  expect(await loadsDiff("put key value")).toBe(false);
+  for (const command of ["history key", "undo key --to 1 --dry-run"]) {
+    expect([await loadsDiff(command), await loadsDiff(`${command} --diff`)]).toEqual([false, true]);
+  }
+});
 
 test.each([
   ["serve", (client, peer) => [`--client-listen=${client}`, `--peer-listen=${peer}`]],
@@ -47,9 +71,7 @@ test.each([
   onTestFinished(() => node.signal("SIGKILL"));
   await until("the node is ready", () => (node.stdout + node.stderr).includes("ready to serve"));
 
-  const urls = new Set(readFileSync(list, "utf8").trim().split("\n"));
-  const code = [...urls].map((url) => readFileSync(new URL(url), "utf8")).join("\n");
-  const isLoaded = (path: string) => code.includes(`\n// node_modules/${path}`);
+  const { urls, code, isLoaded } = loadsIn(list);
   expect(isLoaded("fastify/")).toBe(true);
   expect(DEFERRED.filter(isLoaded)).toEqual([]);
   expect(code.match(/\P{ASCII}.*/u)?.[0]).toBeUndefined();

@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import { integerParser, readName } from "../argument-parsers.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { identityOption } from "../global-options.ts";
+import { diffOption, identityOption } from "../global-options.ts";
 import type { HistoryQuery } from "../history-sources.ts";
 import { checkArguments } from "../input.ts";
 import { runOffline } from "../offline-command.ts";
@@ -11,6 +11,7 @@ import { readPoint, readRestorePoint } from "../times.ts";
 
 interface Flags extends CommonOptions, Omit<HistoryQuery, "key"> {
   readonly limit?: number;
+  readonly diff?: boolean;
   readonly from?: string;
   readonly identity?: string;
 }
@@ -29,31 +30,34 @@ export function addHistoryCommand(program: Command): void {
       integerParser(1),
     )
     .option("--prev", "also show previous values")
+    .addOption(diffOption("show each change as a unified diff"))
     .option("--from <backup>", "read a backup, an etcd snapshot or a --backup-to location")
     .addOption(identityOption());
   withExamples(
     command,
     "quorate history app/port",
+    "quorate history app/config.json --diff --limit 3",
     "quorate history --prefix app/ --since '1 hour ago'",
     "quorate history --prefix app/ --from s3://backups/quorate --to 'yesterday 18:00'",
   ).action(async (key: string | undefined, flags: Flags) => {
     if ((key === undefined) === (flags.prefix === undefined)) {
       throw new CommandError("specify either a key or --prefix", EXIT.usage);
     }
-    const query = { ...flags, key };
+    const options = { ...flags, key };
+    const query = { ...options, prev: flags.prev === true || flags.diff === true };
     // Imported here, as the other commands start faster without them.
     const { clusterHistory } = await import("../history-sources.ts");
     const { printHistory } = await import("../history-output.ts");
     const { from, identity } = flags;
     if (from === undefined) {
       return withSession(flags, "read", async (session) => {
-        await printHistory(await clusterHistory(session, query), session.output, query);
+        await printHistory(await clusterHistory(session, query), session.output, options);
       });
     }
     return runOffline(flags, async (output) => {
       checkArguments();
       const { backupHistory } = await import("../history-from-backup.ts");
-      await printHistory(await backupHistory(from, identity, query), output, query);
+      await printHistory(await backupHistory(from, identity, query), output, options);
     });
   });
 }

@@ -34,6 +34,13 @@ interface WatchFlags extends CommonOptions {
 
 export type Change = PutEvent | GoneEvent;
 
+interface ChangeFormat {
+  readonly output: Output;
+  readonly previous: boolean;
+  /** Leaves the new value out of the table. */
+  readonly hidesValue?: boolean;
+}
+
 /** Linux limits an environment variable, including its name, to 128 KiB. */
 const VARIABLE_BYTES_MAX = 100_000;
 const REVISION_WIDTH = 8;
@@ -138,18 +145,14 @@ function optionsFrom(before: readonly string[], flags: WatchFlags): WatchOptions
 /** Prints one event. Omits `progress` events, which only mark a resume point. */
 function print(event: WatchEvent, output: Output, { previous = false }: WatchOptions): void {
   if ("key" in event) {
-    const { text, data, raw } = formatChange(event, { output, previous });
-    output.printUnescaped(text, data, raw);
+    output.printResult(formatChange(event, { output, previous }));
   } else if (event.type !== "progress" && output.format === "json") {
     output.print("", { event: event.type, revision: event.revision });
   }
 }
 
 /** A change in each output format. The text is escaped. */
-export function formatChange(
-  event: Change,
-  options: { readonly output: Output; readonly previous: boolean },
-) {
+export function formatChange(event: Change, options: ChangeFormat) {
   const { previous } = options;
   const values = [event.type === "put" ? event : null, ...(previous ? [event.previous] : [])];
   const texts = values.map((entry) => entry && displayValue(entry.bytes));
@@ -157,14 +160,12 @@ export function formatChange(
   return { text: textOf(event, options), data: dataOf(event, previous), raw };
 }
 
-function textOf(
-  event: Change,
-  { output, previous }: { readonly output: Output; readonly previous: boolean },
-): string {
+function textOf(event: Change, { output, previous, hidesValue = false }: ChangeFormat): string {
   const { type, revision } = event;
   const key = displayKey(event);
-  const value = event.type === "put" ? `  ${truncate(displayValue(event.bytes))}` : "";
-  const before = event.previous && truncate(displayValue(event.previous.bytes));
+  const value =
+    event.type === "put" && !hidesValue ? `  ${truncate(displayValue(event.bytes))}` : "";
+  const before = previous && event.previous ? truncate(displayValue(event.previous.bytes)) : null;
   const was = `it was ${before ?? "absent"}`;
   const at = String(revision).padStart(REVISION_WIDTH);
   const kind = output.colourize(COLOURS[type], type.padEnd(EVENT_WIDTH));

@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import { readName } from "../argument-parsers.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { identityOption } from "../global-options.ts";
+import { diffOption, identityOption } from "../global-options.ts";
 import { isStandardInput } from "../input.ts";
 import { type CommonOptions, withCommonOptions, withSession } from "../session.ts";
 import { readRestorePoint } from "../times.ts";
@@ -22,7 +22,7 @@ exceed a quota, nothing is written. An undo is not atomic: if it is interrupted,
 
 Examples:
   quorate undo app/ --to 14:05
-  quorate undo app/ --to 10m --dry-run
+  quorate undo app/ --to 10m --dry-run --diff
   quorate undo pods/shop/ services/shop/ --exact namespaces/shop --to 10m
   quorate undo app/ --from monday.backup --yes
   quorate undo app/ --from s3://backups/quorate --to 2026-05-04T14:05:00Z
@@ -47,6 +47,7 @@ export function addUndoCommand(program: Command): void {
     .option("--from <backup>", "read it from a backup, an etcd snapshot or a --backup-to location")
     .addOption(identityOption())
     .option("--dry-run", "list every change, and write nothing")
+    .addOption(diffOption("show each change of the preview as a unified diff"))
     .option("--yes", "skip the confirmation");
   withCommonOptions(command)
     .addHelpText("after", NOTES)

@@ -16,7 +16,7 @@ import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { historyAt } from "../history.ts";
 import { isConfirmed } from "../input.ts";
 import { nodeBefore } from "../older-node.ts";
-import { displayValue, Output, valueToJson } from "../output.ts";
+import { displayValue, Output, type Result, valueToJson } from "../output.ts";
 import { Progress } from "../progress.ts";
 import type { Session } from "../session.ts";
 import { pluralize } from "../units.ts";
@@ -27,6 +27,7 @@ import { oneLine } from "../../lib/text.ts";
 
 export interface UndoFlags extends SourceFlags {
   readonly dryRun?: boolean;
+  readonly diff?: boolean;
   readonly yes?: boolean;
 }
 
@@ -48,6 +49,7 @@ interface Undo {
   readonly before: number;
   /** The arguments that continue this undo. A time such as `10m` would have moved. */
   readonly again: string;
+  readonly showsDiffs: boolean;
 }
 
 /** The number of keys that are shown before the question. */
@@ -78,10 +80,12 @@ export async function undo(
   if (oldNode !== null) session.warn(`${oldNode}, ${OLD_NODE_LIMITS}`);
   const { revision: before } = await historyAt(caller);
   const again = flags.to === undefined ? "" : ` with --to ${source.revision}`;
-  const job = { session, send, selection, targets: targetsOf(selection), source, before, again };
+  const targets = targetsOf(selection);
+  const showsDiffs = flags.diff === true;
+  const job = { session, send, selection, targets, source, before, again, showsDiffs };
   await warnOfEmptyTargets(job);
   if (flags.dryRun === true) {
-    const counts = await preview(stepsOf(job), output, Number.POSITIVE_INFINITY);
+    const counts = await preview(job, stepsOf(job), { output });
     output.print(planText(job, counts), ...summaryOf(job, counts, { dry_run: true }));
     await requireRoom(job, stepsOf(job));
     return EXIT.done;
@@ -90,6 +94,7 @@ export async function undo(
   try {
     const readSteps = () => saved ?? stepsOf(job);
     if (flags.yes !== true) await confirm(job, readSteps);
+    else if (showsDiffs) await preview(job, writesIn(readSteps()), { output });
     // Checked after the question too, as other clients may have used the space meanwhile.
     await requireRoom(job, readSteps());
     return await interruptible((signal) => write(job, readSteps, signal));
@@ -106,10 +111,16 @@ function targetsOf({ prefixes, keys }: Selection): readonly Target[] {
   ]);
 }
 
-async function* stepsOf({ send, targets, source, before }: Undo): AsyncIterable<Step> {
+async function* stepsOf({ send, targets, source, before, showsDiffs }: Undo): AsyncIterable<Step> {
   for (const target of targets) {
-    yield* stepsBetween(source.keys(target), keysAt(send, { ...target, revision: before }));
+    const current = keysAt(send, { ...target, revision: before });
+    yield* stepsBetween(source.keys(target), current, { withCurrentValues: showsDiffs });
   }
+}
+
+/** Leaves out the skipped keys, which `write` reports. */
+async function* writesIn(steps: Steps): AsyncIterable<Step> {
+  for await (const step of steps) if (step.action !== "skip") yield step;
 }
 
 /** Otherwise a mistyped name would look like one whose keys are unchanged. */
@@ -132,12 +143,23 @@ async function requireRoom({ send, targets }: Undo, steps: Steps): Promise<void>
 type Steps = AsyncIterable<Step> | Iterable<Step>;
 
 /** Prints up to `limit` steps, and counts all. */
-async function preview(steps: Steps, output: Output, limit: number): Promise<Counts> {
+async function preview(
+  { source, showsDiffs }: Undo,
+  steps: Steps,
+  {
+    output,
+    limit = Number.POSITIVE_INFINITY,
+  }: { readonly output: Output; readonly limit?: number },
+): Promise<Counts> {
+  const diffs = showsDiffs ? await import("../unified-diff.ts") : null;
   const counts = noCounts();
   let total = 0;
   for await (const step of steps) {
     count(counts, step, step.reason ?? "done");
-    if (++total <= limit) printStep(output, step, step.reason ?? "done");
+    if (++total > limit) continue;
+    const result = formatStep(step, step.reason ?? "done");
+    if (diffs === null || step.action === "skip") output.printResult(result);
+    else await diffs.printWithDiff(output, result, diffs.diffOfStep(step, source.revision));
   }
   if (total > limit) output.print(`… and ${total - limit} more, which --dry-run lists`, {});
   return counts;
@@ -146,7 +168,7 @@ async function preview(steps: Steps, output: Output, limit: number): Promise<Cou
 /** Rejects with CommandError unless the user says yes, or there is nothing to write. */
 async function confirm(job: Undo, readSteps: () => Steps): Promise<void> {
   const screen = new Output(process.stderr, "table");
-  const counts = await preview(readSteps(), screen, PREVIEW_KEYS);
+  const counts = await preview(job, readSteps(), { output: screen, limit: PREVIEW_KEYS });
   if (writesOf(counts) === 0) return;
   screen.print(planText(job, counts), {});
   await requireRoom(job, readSteps());
@@ -173,7 +195,7 @@ async function write(job: Undo, readSteps: () => Steps, signal: AbortSignal): Pr
       if (result === "done") progress.show(pluralize(writesOf(counts), "key"));
       else {
         progress.end();
-        printStep(output, step, result);
+        output.printResult(formatStep(step, result));
       }
     }
   } catch (error) {
@@ -195,15 +217,15 @@ async function write(job: Undo, readSteps: () => Steps, signal: AbortSignal): Pr
   return isPartial ? EXIT.partly : EXIT.done;
 }
 
-function printStep(output: Output, { key, action }: Step, result: StepResult): void {
+function formatStep({ key, action }: Step, result: StepResult): Result {
   const bytes = Buffer.from(key, "latin1");
   const { value, encoding } = valueToJson(bytes);
   const named = { key: value, ...(encoding && { key_encoding: encoding }) };
   const name = oneLine(displayValue(bytes));
   if (result === "done")
-    return output.print(`${action} ${name}`, { ...named, action }, [action, name]);
+    return { text: `${action} ${name}`, data: { ...named, action }, raw: [action, name] };
   const data = { ...named, action: "skip", reason: result };
-  output.print(`skip   ${name}: ${REASONS[result]}`, data, ["skip", name, result]);
+  return { text: `skip   ${name}: ${REASONS[result]}`, data, raw: ["skip", name, result] };
 }
 
 function planText({ source }: Undo, counts: Counts): string {
