@@ -56,6 +56,8 @@ export async function fill(url: string): Promise<number> {
   await fillRegistry(url);
   const config = { color: "green", limit: 5, features: { search: true, beta: false } };
   await put(POD_KEY, btoa(POD), { encoding: "base64" });
+  await put("app/config", { ...config, features: { search: false } });
+  await put("app/config", { ...config, features: { search: true } });
   await put("app/config", config);
   await put("app/flags/checkout", "on");
   await put("app/database/url", "postgres://db.internal:5432/shop");

@@ -22,6 +22,7 @@ const FILL_MS = reviewFolder === undefined ? 60_000 : 0;
 const PUBLISHED: Readonly<Record<string, string>> = {
   "cluster-desktop-light": "healthy",
   "editor-desktop-light": "editor",
+  "history-desktop-light": "history",
   "usage-desktop-light": "usage",
   "undo-desktop-dark": "dark",
   "election-desktop-light": "leader-killed",

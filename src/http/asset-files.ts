@@ -15,6 +15,7 @@ const MODULES = [
   "@codemirror/lang-json",
   "@codemirror/lang-yaml",
   "@codemirror/language",
+  "@codemirror/search",
   "@codemirror/state",
   "@codemirror/streamparser",
   "@codemirror/view",
@@ -40,16 +41,17 @@ export const PACKAGE_FILES: ReadonlyMap<string, PackageFile> = new Map<string, P
   ["lib/uplot.css", ["uplot/package.json", "dist/uPlot.min.css"]],
   ["lib/parse.js", ["eventsource-parser/package.json", "dist/parse.js"]],
   ["lib/errors.js", ["eventsource-parser/package.json", "dist/errors.js"]],
-  ["lib/diff/array.js", ["diff", "diff/array.js"]],
-  ["lib/diff/base.js", ["diff", "diff/base.js"]],
-  ["lib/util/yield.js", ["diff", "util/yield.js"]],
   ...MODULES.map((name) => [`lib/${fileNameOf(name)}`, [name]] as const),
 ]);
 
-/** TypeScript files without imports that the console shares with the command line. */
+/** The TypeScript modules that the console imports. The command line shares most of them. */
 export const SHARED_FILES: ReadonlyMap<string, string> = new Map([
-  ["undo.js", join(import.meta.dirname, "..", "client", "undo.ts")],
-  ["undo-quotas.js", join(import.meta.dirname, "..", "client", "undo-quotas.ts")],
+  ["json-problem.js", "../lib/json-problem.ts"],
+  ["json-tree.js", "values/json-tree.ts"],
+  ["undo.js", "../client/undo.ts"],
+  ["undo-quotas.js", "../client/undo-quotas.ts"],
+  ["value-diff.js", "values/value-diff.ts"],
+  ["yaml-problem.js", "values/yaml-problem.ts"],
 ]);
 
 /** The folder with the console's own files. */
@@ -66,7 +68,7 @@ export async function readAsset(name: string): Promise<Uint8Array | null> {
     return MODULES.includes(anchor) ? withRelativeImports(bytes) : bytes;
   }
   const shared = SHARED_FILES.get(name);
-  if (shared !== undefined) return readWithoutTypes(shared);
+  if (shared !== undefined) return bundleForBrowser(join(import.meta.dirname, shared));
   if (!UI_FILE.test(name)) return null;
   try {
     return await readFile(join(UI_FOLDER, name));
@@ -76,12 +78,19 @@ export async function readAsset(name: string): Promise<Uint8Array | null> {
   }
 }
 
-/** Uses the bundler, because `stripTypeScriptTypes` of Node.js prints an ExperimentalWarning. */
-async function readWithoutTypes(path: string): Promise<Uint8Array> {
-  const { transformSync } = await import("rolldown/utils");
-  const { code, errors } = transformSync(path, await readFile(path, "utf8"), { tsconfig: false });
-  if (errors.length > 0) throw errors[0];
-  return Buffer.from(code);
+/** Returns one JavaScript module, which includes everything that the file imports. */
+async function bundleForBrowser(input: string): Promise<Uint8Array> {
+  const { build } = await import("rolldown");
+  const { output } = await build({
+    input,
+    platform: "browser",
+    tsconfig: false,
+    write: false,
+    // The debug comments would reveal the paths of the files.
+    experimental: { attachDebugInfo: "none" },
+    output: { comments: false },
+  });
+  return Buffer.from(output[0].code);
 }
 
 /** `@codemirror/view` is served as `codemirror-view.js`. */

@@ -213,6 +213,7 @@ describe("the web pages", () => {
     "usage",
     "cluster",
     "keys",
+    "comparison",
     "dialog",
     "narrow",
   ];

@@ -1,37 +1,8 @@
-/** Repairs another client's mistake in the console. `SCREENSHOTS` names a folder for pictures. */
-import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
-import { browserPath, launchBrowser } from "../support/browser.ts";
-import { call } from "../support/client.ts";
-import { Cluster } from "../support/cluster.ts";
+/** Repairs another client's mistake in the console. */
+import { expect, test } from "vitest";
+import { browserPath } from "../support/browser.ts";
 import { ConsolePage } from "./console-page.ts";
-
-/** Saves the view in both themes and at phone width. */
-async function capture({ page }: ConsolePage, name: string): Promise<void> {
-  const folder = process.env["SCREENSHOTS"];
-  if (folder === undefined) return;
-  for (const [colorScheme, width] of [
-    ["dark", 390],
-    ["light", 390],
-    ["dark", 1366],
-    ["light", 1366],
-  ]) {
-    await page.emulateMedia({ colorScheme });
-    await page.setViewportSize({ width, height: 768 });
-    const path = join(folder, `${name}-${colorScheme}-${width}.png`);
-    await page.screenshot({ path, fullPage: true });
-  }
-}
-
-async function start() {
-  const cluster = await Cluster.start({ size: 1 });
-  onTestFinished(() => cluster[Symbol.asyncDispose]());
-  const browser = await launchBrowser(browserPath);
-  onTestFinished(() => browser.close());
-  const { url } = cluster.member("n1");
-  const api = async (method, path, body?) => (await call(url + path, { method, body })).body;
-  return { browser, url, api };
-}
+import { capture, start } from "./console-site.ts";
 
 test.skipIf(browserPath === null)("a deleted prefix is repaired in three steps", async () => {
   const { browser, url, api } = await start();

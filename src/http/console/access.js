@@ -2,7 +2,7 @@
 import { html, useState } from "./html.js";
 import { hasSession, signIn, signInWithToken, signOut } from "./api.js";
 import { nameLabel } from "./bytes.js";
-import { loadCodeEditor } from "./editor.js";
+import { loadCodeEditor } from "./code-field.js";
 import { Problem } from "./components.js";
 import { poll } from "./poll.js";
 import { discardDraft } from "./router.js";

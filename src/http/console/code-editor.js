@@ -1,8 +1,9 @@
-/** CodeMirror. This module and its libraries are loaded only when editing is enabled. */
+/** CodeMirror and the parsers. They are loaded only when editing is enabled. */
 import { defaultKeymap, history, historyKeymap } from "./lib/codemirror-commands.js";
-import { json } from "./lib/codemirror-lang-json.js";
+import { json, jsonLanguage } from "./lib/codemirror-lang-json.js";
 import { yaml } from "./lib/codemirror-lang-yaml.js";
 import { bracketMatching, HighlightStyle, syntaxHighlighting } from "./lib/codemirror-language.js";
+import { openSearchPanel, search, searchKeymap } from "./lib/codemirror-search.js";
 import {
   EditorView,
   highlightActiveLineGutter,
@@ -11,6 +12,8 @@ import {
   lineNumbers,
 } from "./lib/codemirror-view.js";
 import { tags } from "./lib/lezer-highlight.js";
+
+export { yamlProblem } from "./yaml-problem.js";
 
 const LANGUAGES = { json, yaml };
 
@@ -32,7 +35,30 @@ const theme = EditorView.theme({
   ".cm-lineNumbers .cm-gutterElement": { minWidth: "36px", padding: "0 8px" },
   ".cm-activeLineGutter": { background: "none", color: "var(--text)" },
   ".cm-specialChar": { color: "var(--red)" },
+  ".cm-panels": { borderColor: "var(--line)", background: "var(--sunk)", color: "var(--text)" },
+  ".cm-textfield, .cm-button, .cm-button:active": {
+    border: "1px solid var(--line)",
+    borderRadius: "6px",
+    background: "var(--card)",
+    color: "inherit",
+    fontSize: "12px",
+  },
+  // This button needs multiple selections.
+  ".cm-button[name=select]": { display: "none" },
+  ".cm-searchMatch": { background: "var(--amber-soft)" },
+  ".cm-searchMatch-selected": { outline: "2px solid var(--amber-bar)" },
 });
+
+/** The offset of the first syntax error, if there is one. Not every browser reports it. */
+export function jsonErrorOffset(text) {
+  try {
+    jsonLanguage.parser.configure({ strict: true }).parse(text);
+    return undefined;
+  } catch (error) {
+    const [, offset] = /^No parse at (\d+)/.exec(error.message) ?? [];
+    return offset && Math.min(Number(offset), text.trimEnd().length);
+  }
+}
 
 /** Creates an editor in `host`. Its text has only LF line endings. */
 export function createEditor(host, { text, format, onInput }) {
@@ -50,7 +76,8 @@ export function createEditor(host, { text, format, onInput }) {
       history(),
       bracketMatching(),
       syntaxHighlighting(colors),
-      keymap.of([...defaultKeymap, ...historyKeymap]),
+      search({ top: true }),
+      keymap.of([...searchKeymap, ...defaultKeymap, ...historyKeymap]),
       LANGUAGES[format]?.() ?? [],
       theme,
       EditorView.lineWrapping,
@@ -62,6 +89,7 @@ export function createEditor(host, { text, format, onInput }) {
   });
   return {
     focus: () => view.focus(),
+    openSearch: () => openSearchPanel(view),
     destroy: () => view.destroy(),
     setText(insert) {
       const { doc } = view.state;

@@ -1,84 +1,94 @@
 /** Two values side by side, with the lines that differ highlighted. */
-import { diffArrays } from "./lib/diff/array.js";
 import { html, useMemo } from "./html.js";
 import { hexDump, decodeUtf8 } from "./bytes.js";
-import { indentJson, jsonTree, revealInvisible } from "./exact-text.js";
-import { plural } from "./format.js";
+import { revealInvisible } from "./exact-text.js";
+import { bytes, plural } from "./format.js";
 import { useSlice } from "./hooks.js";
 import { Pager } from "./components.js";
+import { changedSpan, diffTexts, isText } from "./value-diff.js";
 
 const PAGE = 200;
 /** Unchanged lines that are shown on each side of a change. */
 const CONTEXT = 5;
-/** The timeout of the diff, after which the values are shown as entirely different. */
-const DIFF_MS = 500;
+const HEX_LINE_BYTES = 16;
+/** Binary values are compared for this many bytes, from their first difference. */
+const HEX_BYTES_MAX = 256_000;
+export const SIDES = ["removed", "added"];
 
-/** The lines of both values. JSON is indented, unless that would hide the only difference. */
-function linesOf(values) {
-  const texts = values.map((value) => decodeUtf8(value ?? ""));
-  if (texts.includes(null)) return { sides: values.map((value) => hexDump(value ?? "")) };
-  const pretty = texts.map((text, side) => {
-    const tree = jsonTree(text);
-    return values[side] === null ? "" : tree && indentJson(tree);
-  });
-  const isJson = !pretty.includes(undefined) && pretty[0] !== pretty[1];
-  const sides = (isJson ? pretty : texts).map((text, side) => {
-    return values[side] === null ? [] : text.split("\n");
-  });
-  return { sides, isJson };
+/** `values` are two byte strings, or null for a key that does not exist. */
+export function binaryNote(values) {
+  const sizes = values.map((value) => (value === null ? "no key" : plural(value.length, "byte")));
+  return `Binary values differ: ${sizes.join(", then ")}.`;
 }
 
-/** Rows of `{ lines: [left, right], isChanged }`, or `{ skipped }` for a run of equal lines. */
-function rowsOf(values) {
-  const { sides, isJson } = linesOf(values);
-  // Ignore trailing commas in JSON, which change whenever a line is appended.
-  const [a, b] = isJson ? sides.map((all) => all.map((line) => line.replace(/,$/, ""))) : sides;
-  const parts = diffArrays(a, b, { timeout: DIFF_MS }) ?? [
-    { removed: true, count: a.length },
-    { added: true, count: b.length },
-  ];
-  const rows = [];
-  const at = [0, 0];
-  let changed = [0, 0];
-  const take = (counts, isChanged) => {
-    for (let line = 0; line < Math.max(...counts); line += 1) {
-      const lines = counts.map((count, side) => (line < count ? sides[side][at[side]++] : null));
-      rows.push({ lines, isChanged });
-    }
-  };
-  for (const { added, removed, count } of parts) {
-    if (added || removed) {
-      changed[added ? 1 : 0] += count;
-      continue;
-    }
-    take(changed, true);
-    changed = [0, 0];
-    const start = rows.length;
-    take([count, count], false);
-    const skipped = count - 2 * CONTEXT;
-    if (skipped > 1) rows.splice(start + CONTEXT, skipped, { skipped });
-  }
-  take(changed, true);
-  return rows;
+/** `firstLine` is the number of lines before those that were compared. */
+function diffOf(values) {
+  const both = values.map((value) => value ?? "");
+  const texts = both.map(decodeUtf8);
+  if (texts.every(isText)) return { ...diffTexts(texts, CONTEXT), firstLine: 0 };
+  const firstLine = Math.max(0, Math.floor(changedSpan(both).starts[0] / HEX_LINE_BYTES) - CONTEXT);
+  const start = firstLine * HEX_LINE_BYTES;
+  const end = start + HEX_BYTES_MAX;
+  const dumps = both.map((value) => hexDump(value.slice(start, end), start).join("\n"));
+  const { notes, ...diff } = diffTexts(dumps, CONTEXT);
+  const isCut = both[0].slice(end) !== both[1].slice(end);
+  const limits = isCut ? [`Limit reached: only ${bytes(HEX_BYTES_MAX)} are compared.`] : [];
+  return { ...diff, notes: [binaryNote(values), ...limits, ...notes], firstLine };
+}
+
+/** Pairs the lines of a block. A side without a line has undefined. */
+export function rowsOfBlock({ lines: [left, right], ...about }) {
+  const length = Math.max(left.length, right.length);
+  return Array.from({ length }, (_, at) => ({ ...about, lines: [left[at], right[at]] }));
+}
+
+/** Each hunk starts with a row that has its `heading`, unless it starts at the first line. */
+function rowsOf({ hunks, firstLine }) {
+  return hunks.flatMap(({ starts, blocks }) => {
+    const line = firstLine + starts[1] + 1;
+    const { section } = blocks.find(({ isChanged }) => isChanged);
+    const heading = `From line ${line}${section && `, with a change in ${section}`}`;
+    return [...(line > 1 ? [{ heading }] : []), ...blocks.flatMap(rowsOfBlock)];
+  });
+}
+
+/** One of two changed lines, in which the part that differs is marked. */
+export function ChangedLine({ lines, side }) {
+  const own = lines[side];
+  const ending = !own.endsWith("\n") && html`<small> (no final newline)</small>`;
+  const both = lines.map((line = own) => Array.from(revealInvisible(line.replace(/\n$/, ""))));
+  const { starts, ends } = changedSpan(both);
+  const part = (from, to) => both[side].slice(from, to).join("");
+  const changed = part(starts[side], ends[side]);
+  return [part(0, starts[side]), changed && html`<b>${changed}</b>`, part(ends[side]), ending];
+}
+
+function Row({ heading, lines, isChanged }) {
+  if (heading) return html`<p class="skipped">${revealInvisible(heading)}</p>`;
+  return lines.map((line, side) => {
+    if (line === undefined) return html`<pre class="wide-only"></pre>`;
+    if (!isChanged)
+      return html`<pre class=${side === 0 && "wide-only"}>${revealInvisible(line)}</pre>`;
+    return html`<pre class=${SIDES[side]}><${ChangedLine} lines=${lines} side=${side} /></pre>`;
+  });
 }
 
 /** `left` and `right` are byte strings, or null for a key that does not exist. */
 export function Comparison({ left, right, titles }) {
-  const rows = useMemo(() => (left === right ? [] : rowsOf([left, right])), [left, right]);
+  const diff = useMemo(() => diffOf([left, right]), [left, right]);
+  // The page is redrawn several times a second, but elements that stay the same are skipped.
+  const rows = useMemo(() => rowsOf(diff).map((row) => html`<${Row} ...${row} />`), [diff]);
   const { shown, pager } = useSlice(rows, PAGE);
   if (left === right) return html`<p class="empty">There is no difference.</p>`;
   return html`
     <div class="comparison" tabindex="0" role="group" aria-label="Comparison">
       ${[left, right].map((value, side) => {
-        return html`<h3>${titles[side]} <small>${value === null && "(no key)"}</small></h3>`;
+        const about =
+          value === null ? "no key" : `${plural(diff.counts[side], "line")} ${SIDES[side]}`;
+        return html`<h3>${titles[side]} <small>${about}</small></h3>`;
       })}
-      ${shown.map(({ lines, isChanged, skipped }) => {
-        if (skipped) return html`<p class="skipped">${plural(skipped, "unchanged line")}</p>`;
-        return lines.map((line, side) => {
-          const kind = isChanged && line !== null ? ["removed", "added"][side] : "";
-          return html`<pre class=${kind}>${revealInvisible(line ?? "")}</pre>`;
-        });
-      })}
+      ${diff.notes.map((note) => html`<p class="note">${note}</p>`)}
+      ${shown}
     </div>
     <${Pager} label="lines" ...${pager} />
   `;

@@ -1,17 +1,16 @@
 /** Compares a prefix at an earlier revision with its current state, as the preview of an undo. */
-import { html, useRef, useState } from "./html.js";
+import { html, useRef } from "./html.js";
 import { keyLabel } from "./bytes.js";
-import { Comparison } from "./comparison.js";
 import { count, plural } from "./format.js";
 import { useRead, useSlice, useKeyedState } from "./hooks.js";
-import { readKey } from "./key-api.js";
 import { PaneHead } from "./pane-header.js";
-import { EditButton, Pager, Problem, Status } from "./components.js";
+import { EditButton, Pager, Problem } from "./components.js";
 import { withTime } from "./revision-times.js";
 import { keysHash } from "./routes.js";
 import { redrawSoon, refresh, state } from "./store.js";
-import { askToUndo, Badge } from "./undo-dialog.js";
+import { askToUndo } from "./undo-dialog.js";
 import { planUndo } from "./undo-plan.js";
+import { UndoStep } from "./undo-step.js";
 
 const PAGE = 20;
 
@@ -73,35 +72,10 @@ function List({ plan }) {
         return html`<li key=${step.key}>
           <input type="checkbox" aria-label="Undo ${keyLabel(step.key)}" disabled=${isSkipped}
             checked=${!isSkipped && !excluded.has(step.key)} onChange=${() => toggle(step.key)} />
-          <${Difference} step=${step} revisions=${[revision, present]}
-            startsOpen=${steps.length <= 3} isExcluded=${excluded.has(step.key)} />
+          <${UndoStep} plan=${plan} step=${step} isExcluded=${excluded.has(step.key)} />
         </li>`;
       })}
     </ul>
     <${Pager} label="differences" ...${pager} />
   `;
-}
-
-function Difference({ step, revisions, startsOpen, isExcluded }) {
-  const [isOpen, setOpen] = useState(startsOpen);
-  return html`
-    <details open=${isOpen} onToggle=${({ target }) => setOpen(target.open)}>
-      <summary>
-        <span class="key">${keyLabel(step.key)}</span>
-        ${!isExcluded && html`<${Badge} step=${step} />`}
-      </summary>
-      ${isOpen && html`<${Values} name=${step.key} revisions=${revisions} />`}
-    </details>
-  `;
-}
-
-function Values({ name, revisions }) {
-  const read = (signal) => Promise.all(revisions.map((each) => readKey(name, each, signal)));
-  const { data, error } = useRead(read, [name, revisions], null);
-  if (data === undefined) return html`<${Status} data=${data} error=${error} />`;
-  // The comparison shows the undo, so what it removes is on the left, in red.
-  const [right, left] = data.map((item) => item?.value ?? null);
-  if (left === right) return html`<p class="empty">Only its lease or TTL differs.</p>`;
-  return html`<${Comparison} left=${left} right=${right}
-    titles=${["Current", `Revision ${withTime(revisions[0])}`]} />`;
 }

@@ -8,11 +8,14 @@ import {
   decodeUtf8,
   unescapeBytes,
 } from "./bytes.js";
-import { normalizeLineEndings, jsonTree, applyEdit } from "./exact-text.js";
+import { normalizeLineEndings, applyEdit } from "./exact-text.js";
 
 export const FORMATS = { text: "Text", json: "JSON", yaml: "YAML", hex: "Hex" };
 
-/** A draft of an existing key. `revision` is the mod revision that saving may overwrite. */
+/**
+ * A draft of an existing key. `revision` is the mod revision that saving may overwrite. `savedAt`
+ * is the revision of the draft's last save, or null.
+ */
 export function draftOf({ key, value, revision, expiresAt }) {
   const expiry = { keepsExpiry: expiresAt !== null, ttl: "" };
   const draft = {
@@ -20,7 +23,8 @@ export function draftOf({ key, value, revision, expiresAt }) {
     name: "",
     hasEscapes: false,
     revision,
-    ...editorContent(key, value),
+    savedAt: null,
+    ...editorContent(value),
     ...expiry,
   };
   return { ...draft, initial: { ...draft, value } };
@@ -33,12 +37,17 @@ export function newDraft(prefix) {
   return { ...empty, ...name, initial: { ...empty.initial, ...name } };
 }
 
-/** Converts a value to editor text, and chooses the format that fits it. */
-export function editorContent(key, value) {
+/** The draft after `saved` was written. The user may have changed it meanwhile. */
+export function afterSave(draft, saved, revision) {
+  const { name, text, ttl, keepsExpiry } = saved;
+  const initial = { name, text, ttl, keepsExpiry, value: draftValue(saved) };
+  return { ...draft, key: draftKey(saved), name, revision, savedAt: revision, initial };
+}
+
+/** Converts a value to editor text. While `format` is null, it follows the key's syntax. */
+export function editorContent(value) {
   const text = decodeUtf8(value);
-  if (text === null) return { format: "hex", text: hexOf(value) };
-  if (jsonTree(text) !== undefined) return { format: "json", text };
-  return { format: /\.ya?ml$/.test(key ?? "") ? "yaml" : "text", text };
+  return text === null ? { format: "hex", text: hexOf(value) } : { format: null, text };
 }
 
 export function draftKey({ key, name, hasEscapes }) {
@@ -73,19 +82,12 @@ export function convertFormat(draft, format) {
   return text === null ? null : { format, text };
 }
 
-/** Why the value cannot be saved, or null. */
+/** Why the draft cannot be converted to bytes, or null. */
 export function valueError({ format, text }) {
   if (format === "hex") {
     return bytesOfHex(text) === null ? "Invalid hex: use two digits for each byte." : null;
   }
-  if (!text.isWellFormed()) return "The text contains half of a surrogate pair.";
-  if (format !== "json") return null;
-  try {
-    JSON.parse(text.replace(/^\ufeff/, ""));
-    return null;
-  } catch (error) {
-    return `Invalid JSON: ${error.message}`;
-  }
+  return text.isWellFormed() ? null : "The text contains half of a surrogate pair.";
 }
 
 /** Why the TTL cannot be saved, or null. */

@@ -1,8 +1,12 @@
 /** The form that edits the draft of a key, and saves it unless the key has changed meanwhile. */
 import { html, useLayoutEffect, useMemo, useRef, useState } from "./html.js";
 import { bytesOfArray, keyLabel } from "./bytes.js";
+import { CodeField, codeEditor } from "./code-field.js";
 import { Comparison } from "./comparison.js";
+import { openDialog } from "./dialog.js";
 import {
+  afterSave,
+  isModified,
   draftToChange,
   editorContent,
   FORMATS,
@@ -13,29 +17,18 @@ import {
   draftValue,
   valueError,
 } from "./draft.js";
-import { normalizeLineEndings, indentJson, jsonTree } from "./exact-text.js";
 import { bytes } from "./format.js";
-import { commit } from "./key-api.js";
+import { useCurrent } from "./hooks.js";
+import { indentJson, jsonTree } from "./json-tree.js";
+import { commit, readKey } from "./key-api.js";
+import { PaneHead } from "./pane-header.js";
 import { Problem, timeLeft, whenUnlocked } from "./components.js";
 import { withTime } from "./revision-times.js";
-import { discardDraft, navigate } from "./router.js";
+import { discardDraft, navigateWithDraft } from "./router.js";
 import { keysHash } from "./routes.js";
 import { change, notify, state } from "./store.js";
+import { syntaxOfName, syntaxOfValue, useSyntax } from "./syntax.js";
 import { BODY_BYTES_MAX, guardedTxn, sizeError } from "./transactions.js";
-
-/** The module code-editor.js: undefined while it is loading, null if it could not be loaded. */
-let codeEditor;
-let loading = null;
-
-export function loadCodeEditor() {
-  loading ??= import("./code-editor.js")
-    .catch(() => null)
-    .then((module) => {
-      codeEditor = module;
-      change();
-    });
-  return loading;
-}
 
 function update(patch) {
   if (state.draft !== null) change({ draft: { ...state.draft, ...patch } });
@@ -45,68 +38,106 @@ function onEdit(edited) {
   update({ text: textAfterEdit(state.draft, edited) });
 }
 
-/** `item` is the key's current state: null if it does not exist, undefined while loading. */
-export function Editor({ item }) {
-  const { draft } = state;
+/** The key's current state: null if it does not exist, undefined while loading. */
+function useItem({ key, savedAt }) {
+  const read = async (signal) => (key === null ? null : readKey(key, null, signal));
+  // What was read before a save would look like another client's change.
+  return useCurrent(read, [key, savedAt]).data;
+}
+
+export function Editor({ draft }) {
+  const item = useItem(draft);
+  const editor = useRef(null);
   const [{ error, isSaving }, setStatus] = useState({ error: null, isSaving: false });
-  const invalid = useMemo(() => valueError(draft), [draft.text, draft.format]);
-  const problem = invalid ?? ttlError(draft);
+  const unreadable = useMemo(() => valueError(draft), [draft.text, draft.format]);
+  const syntax = useSyntax(draft, unreadable === null);
+  const { format } = syntax;
+  const problem = unreadable ?? ttlError(draft);
   const isStale = !isSaving && item !== undefined && (item?.revision ?? 0) !== draft.revision;
   const isReady = problem === null && !isStale && !isSaving;
-  const run = async () => {
+  const run = async (staysOpen) => {
     setStatus({ error: null, isSaving: true });
-    const failure = await save(state.draft).catch((cause) => cause);
+    const failure = await save(draft, { staysOpen, format }).catch((cause) => cause);
     setStatus({ error: failure ?? null, isSaving: false });
   };
-  const submit = (event) => {
+  const submit = (event, staysOpen = false) => {
     event.preventDefault();
-    if (isReady) whenUnlocked(run);
+    syntax.reveal(draft.text);
+    if (isReady && syntax.check() === null) whenUnlocked(() => run(staysOpen));
   };
+  const saveAnyway = () => isReady && askToSaveInvalid(syntax.error, () => run(false));
   const onKeyDown = (event) => {
-    if (event.key === "s" && (event.ctrlKey || event.metaKey)) submit(event);
+    if (/^s$/i.test(event.key) && (event.ctrlKey || event.metaKey)) submit(event, true);
   };
   const onError = (text) => setStatus({ error: text, isSaving });
   return html`
+    <${PaneHead} note=${draft.key === null ? "New key" : "Editing"} />
     <form class="editor" onSubmit=${submit} onKeyDown=${onKeyDown}>
-      ${isStale && html`<${Conflict} item=${item} />`}
-      ${draft.key === null && html`<${Name} />`}
-      <${Toolbar} isValid=${invalid === null} onError=${onError} />
-      <${Code} key=${draft.format} text=${draft.text} format=${draft.format} />
+      ${isStale && html`<${Conflict} draft=${draft} item=${item} />`}
+      ${draft.key === null && html`<${Name} draft=${draft} />`}
+      <${Toolbar} draft=${draft} syntax=${syntax} editor=${editor} onError=${onError} />
+      <${CodeField} key=${format} text=${draft.text} format=${format} onInput=${onEdit}
+        editor=${editor} hasName=${draft.key === null} />
+      <${Problem} error=${syntax.error} />
       <${Problem} error=${problem ?? error} />
       <div class="toolbar">
-        <${Expiry} item=${item} />
+        <${Expiry} draft=${draft} item=${item} />
         <div class="actions">
-          <button type="button" onClick=${() => discardDraft()}>Cancel</button>
-          <button class="main" aria-disabled=${!isReady} title="Ctrl+S">Save</button>
+          ${
+            syntax.error !== null &&
+            html`<button type="button" class="danger" aria-disabled=${!isReady}
+              onClick=${saveAnyway}>Save anyway…</button>`
+          }
+          <button type="button" onClick=${() => discardDraft()}>
+            ${draft.savedAt === null ? "Cancel" : "Close"}
+          </button>
+          <button class="main" aria-disabled=${!isReady || syntax.error !== null}
+            title="Ctrl+S saves, and keeps the editor open">Save</button>
         </div>
       </div>
     </form>
   `;
 }
 
-async function save(draft) {
+function askToSaveInvalid(error, proceed) {
+  openDialog({
+    title: "Save an invalid value?",
+    text: "Applications that read this key may fail.",
+    body: html`<${Problem} error=${error} />`,
+    action: "Save anyway",
+    cancel: "Keep editing",
+    isDanger: true,
+    run: () => whenUnlocked(proceed),
+  });
+}
+
+/** An editor that stays open keeps its `format`, because a new one would reset the cursor. */
+async function save(draft, { staysOpen, format }) {
   const key = draftKey(draft);
   if (key === "") throw new Error("Enter a key.");
   const transaction = guardedTxn([draftToChange(draft)]);
   const refusal = sizeError(transaction);
   if (refusal !== null) throw new Error(refusal);
-  if (!(await commit(transaction))) {
+  const isSaved = draft.savedAt === draft.revision && !isModified(draft);
+  const revision = isSaved ? draft.revision : await commit(transaction);
+  if (revision === null) {
     // For an existing key, the editor shows the conflict once the key has been read again.
     if (draft.key === null) throw new Error("Not saved: this key already exists.");
     return notify("Not saved: another client has changed this key.", true);
   }
   notify(`Saved ${keyLabel(key)}`);
   // The user may have kept typing, or navigated away, while the request was in flight.
-  if (state.draft !== draft) return undefined;
-  change({ draft: null });
-  if (draft.key === null) navigate(keysHash({ key }));
+  if (state.draft?.initial !== draft.initial) return undefined;
+  const next = { ...afterSave(state.draft, draft, revision), format: state.draft.format ?? format };
+  change({ draft: staysOpen || isModified(next) ? next : null });
+  if (draft.key === null) navigateWithDraft(keysHash({ key }));
   return undefined;
 }
 
-function Conflict({ item }) {
+function Conflict({ draft, item }) {
   const what = item === null ? "was deleted" : `was changed at revision ${withTime(item.revision)}`;
   const accept = () => {
-    const keepsExpiry = state.draft.keepsExpiry && Boolean(item?.expiresAt);
+    const keepsExpiry = draft.keepsExpiry && Boolean(item?.expiresAt);
     update({ revision: item?.revision ?? 0, keepsExpiry });
   };
   return html`
@@ -114,13 +145,12 @@ function Conflict({ item }) {
       <span><b>This key ${what} while you were editing.</b> Saving would overwrite that.</span>
       <button type="button" onClick=${accept}>Keep my draft</button>
     </div>
-    <${Comparison} left=${item?.value ?? null} right=${draftValue(state.draft) ?? ""}
+    <${Comparison} left=${item?.value ?? null} right=${draftValue(draft) ?? ""}
       titles=${["Current", "Your draft"]} />
   `;
 }
 
-function Name() {
-  const { name, hasEscapes } = state.draft;
+function Name({ draft: { name, hasEscapes } }) {
   const input = useRef(null);
   useLayoutEffect(() => input.current.focus(), []);
   const toggle = ({ target }) => update({ hasEscapes: target.checked });
@@ -140,8 +170,7 @@ function Name() {
   `;
 }
 
-function Toolbar({ isValid, onError }) {
-  const { draft } = state;
+function Toolbar({ draft, syntax, editor, onError }) {
   const file = useRef(null);
   const setFormat = (format) => {
     const content = convertFormat(draft, format);
@@ -150,21 +179,28 @@ function Toolbar({ isValid, onError }) {
   };
   const indent = () => {
     const tree = jsonTree(draft.text);
-    if (tree !== undefined) onEdit(indentJson(tree) + /\n?$/.exec(draft.text)[0]);
+    if (tree === undefined) syntax.reveal(draft.text);
+    else onEdit(indentJson(tree) + /\n?$/.exec(draft.text)[0]);
   };
+  const replace = (name, value) => {
+    const { format, text } = editorContent(value);
+    const ofFile = syntax.required === null ? (syntaxOfName(name) ?? syntaxOfValue(value)) : null;
+    update({ text, format: format ?? ofFile });
+    syntax.reveal(text);
+  };
+  const find = () => editor.current.openSearch();
   const load = async ({ target }) => {
     const [chosen] = target.files;
     if (chosen === undefined) return;
     if (chosen.size > BODY_BYTES_MAX) onError(`A file of ${bytes(chosen.size)} is too large.`);
-    else
-      update(editorContent(chosen.name, bytesOfArray(new Uint8Array(await chosen.arrayBuffer()))));
+    else replace(chosen.name, bytesOfArray(new Uint8Array(await chosen.arrayBuffer())));
     target.value = "";
   };
   return html`
     <div class="toolbar">
       <div class="segments" role="group" aria-label="Format">
         ${Object.entries(FORMATS).map(([format, title]) => {
-          const pressed = String(format === draft.format);
+          const pressed = String(format === syntax.format);
           return html`<button type="button" aria-pressed=${pressed}
             onClick=${() => setFormat(format)}>${title}</button>`;
         })}
@@ -172,10 +208,11 @@ function Toolbar({ isValid, onError }) {
       <div class="actions">
         ${draft.text.includes("\r\n") && html`<span class="badge">CRLF line endings</span>`}
         ${
-          draft.format === "json" &&
-          isValid &&
+          syntax.format === "json" &&
+          syntax.error === null &&
           html`<button type="button" onClick=${indent}>Indent</button>`
         }
+        ${codeEditor && html`<button type="button" title="Ctrl+F" onClick=${find}>Find</button>`}
         <button type="button" onClick=${() => file.current.click()}>Load file…</button>
         <input type="file" hidden ref=${file} onChange=${load} />
       </div>
@@ -183,27 +220,7 @@ function Toolbar({ isValid, onError }) {
   `;
 }
 
-function Code({ text, format }) {
-  const host = useRef(null);
-  const editor = useRef(null);
-  void loadCodeEditor();
-  useLayoutEffect(() => {
-    if (!codeEditor) return undefined;
-    const options = { text: normalizeLineEndings(text), format, onInput: onEdit };
-    editor.current = codeEditor.createEditor(host.current, options);
-    if (document.activeElement.id !== "key-name") editor.current.focus();
-    return editor.current.destroy;
-  }, [codeEditor]);
-  useLayoutEffect(() => editor.current?.setText(normalizeLineEndings(text)), [text]);
-  if (codeEditor !== null) return html`<div class="code" ref=${host}></div>`;
-  // Fall back to a textarea if CodeMirror could not be loaded.
-  return html`<textarea class="code" aria-label="Value" spellcheck=${false}
-    value=${normalizeLineEndings(text)}
-    onInput=${({ target }) => onEdit(target.value)}></textarea>`;
-}
-
-function Expiry({ item }) {
-  const { ttl, keepsExpiry } = state.draft;
+function Expiry({ draft: { ttl, keepsExpiry }, item }) {
   const expiresAt = item?.expiresAt ?? null;
   const toggle = ({ target }) => update({ keepsExpiry: target.checked });
   return html`

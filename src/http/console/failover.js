@@ -2,6 +2,7 @@
 import { connectTo, request } from "./api.js";
 import { isDialogOpen } from "./dialog.js";
 import { isModified } from "./draft.js";
+import { sameViewAt } from "./hidden-values.js";
 import { notify, state } from "./store.js";
 
 const TIMEOUT_MS = 2_000;
@@ -63,5 +64,5 @@ async function moveToOneOf(origins) {
   };
   const origin = await Promise.any(origins.map(probe)).catch(() => null);
   if (origin === null || isModified(state.draft) || isDialogOpen()) return;
-  location.assign(`${origin}/ui${location.hash}`);
+  location.assign(sameViewAt(origin));
 }

@@ -1,6 +1,7 @@
 /** The health of the cluster, and how many more members can fail. */
 import { html } from "./html.js";
 import { originOf } from "./failover.js";
+import { sameViewAt } from "./hidden-values.js";
 import { timeOfDay, NONE, plural, toSentence, duration } from "./format.js";
 import { Facts } from "./components.js";
 import { leaderOf, state } from "./store.js";
@@ -73,7 +74,7 @@ export function OtherNodes() {
   return html`
     <span class="others">
       Try another member:
-      ${others.map((one) => html` <a href="${originOf(one)}/ui${location.hash}">${one.name}</a>`)}
+      ${others.map((one) => html` <a href=${sameViewAt(originOf(one))}>${one.name}</a>`)}
     </span>
   `;
 }

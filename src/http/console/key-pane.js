@@ -5,21 +5,24 @@ import { Changes } from "./changes.js";
 import { Comparison } from "./comparison.js";
 import { openDialog } from "./dialog.js";
 import { draftOf } from "./draft.js";
-import { Editor } from "./editor.js";
 import { bytes, count } from "./format.js";
-import { useCurrent, usePages, useRead } from "./hooks.js";
+import { useCurrent, useRead } from "./hooks.js";
 import { commit, readKey } from "./key-api.js";
+import { History } from "./key-history.js";
 import { CopyAsCurl, PaneHead } from "./pane-header.js";
-import { EditButton, Facts, Pager, saveFile, Status, Table, timeLeft } from "./components.js";
-import { REVISION_COLUMNS, withTime } from "./revision-times.js";
+import { EditButton, Facts, saveFile, Status, timeLeft } from "./components.js";
+import { withTime } from "./revision-times.js";
 import { routeToHash, keysHash } from "./routes.js";
 import { change, state } from "./store.js";
 import { GoToTime } from "./time-bar.js";
 import { guardedTxn } from "./transactions.js";
 import { offerUndo, planAndAsk } from "./undo-dialog.js";
-import { previewOf, useViews } from "./values.js";
+import { useViews } from "./values.js";
 
-const HISTORY_PAGE = 8;
+const HIDDEN = {
+  name: "hidden",
+  show: () => html`<p class="empty">The value is hidden. Select a view to show it.</p>`,
+};
 
 export function KeyPane() {
   const { key, revision, view } = state.route;
@@ -27,8 +30,6 @@ export function KeyPane() {
   const readOld = async (signal) => (revision === null ? null : readKey(key, revision, signal));
   const old = useRead(readOld, [key, revision], state.refreshes);
   const { data: item, error } = revision === null ? now : old;
-  if (state.draft !== null)
-    return html`<${PaneHead} note="Editing" /><${Editor} item=${now.data} />`;
   const isPast = revision !== null && item !== undefined && now.data !== undefined;
   const when = revision === null ? "" : ` at revision ${withTime(revision)}`;
   return html`
@@ -117,7 +118,7 @@ function Views({ item }) {
     ...useViews(item.value),
     { name: "history", title: "History", show: () => html`<${History} item=${item} />` },
   ];
-  const shown = views.find(({ name }) => name === view) ?? views[0];
+  const shown = views.find(({ name }) => name === view) ?? (state.hidesValues ? HIDDEN : views[0]);
   return html`
     <nav class="tabs views" aria-label="Views of the value">
       ${views.map(({ name, title }) => {
@@ -127,45 +128,5 @@ function Views({ item }) {
       })}
     </nav>
     <div key=${shown.name} class="view">${shown.show()}</div>
-  `;
-}
-
-/** Reads versions, newest first. Each one is found at the revision before its successor. */
-async function readVersions({ key, revision }, signal) {
-  const items = [];
-  let next = revision;
-  try {
-    do {
-      const item = await readKey(key, next, signal);
-      if (item !== null) items.push({ ...item, preview: previewOf(item) });
-      next = item?.version > 1 ? item.revision - 1 : null;
-    } while (next !== null && items.length < HISTORY_PAGE);
-  } catch (error) {
-    if (error.code !== "REVISION_COMPACTED") throw error;
-    return { items, next: null, isCompacted: true };
-  }
-  return { items, next };
-}
-
-function History({ item }) {
-  const { key } = item;
-  const read = (start, signal) => {
-    // The item's mod revision may be compacted even though the item still exists.
-    return readVersions({ key, revision: start ?? state.route.revision }, signal);
-  };
-  const { data, error, pager } = usePages(read, [key, state.route.revision], item.revision);
-  const link = (revision, view, text) =>
-    html`<a href=${keysHash({ key, revision, view })}>${text}</a>`;
-  const columns = [
-    ["Version", ({ version, revision }) => link(revision, null, `Version ${version}`)],
-    ["Value", ({ preview }) => preview, "preview"],
-    ...REVISION_COLUMNS,
-    ["", ({ revision }) => link(revision, "compare", "Compare"), "action"],
-  ];
-  return html`
-    <${Status} data=${data} error=${error} />
-    <${Table} columns=${columns} rows=${data?.items} keyOf=${(one) => one.revision} />
-    ${data?.isCompacted && html`<p class="hint">Older versions have been compacted.</p>`}
-    <${Pager} label="versions" ...${pager} />
   `;
 }

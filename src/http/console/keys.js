@@ -1,5 +1,6 @@
 /** The Keys tab: the revision that is shown, the tree, and the selected key or prefix. */
 import { html, useState } from "./html.js";
+import { Editor } from "./editor.js";
 import { periodically, useRead } from "./hooks.js";
 import { KeyPane } from "./key-pane.js";
 import { PrefixPane } from "./prefix-pane.js";
@@ -42,13 +43,13 @@ export function Keys() {
         </div>
         ${history && html`<p class="hint reach">History reaches back to ${reachOf(history)}</p>`}
       </section>
-      <section class="pane" aria-label="Selection">
-        ${
-          route.key === null
-            ? html`<${PrefixPane} key=${`prefix ${route.prefix}`} />`
-            : html`<${KeyPane} key=${`key ${route.key}`} />`
-        }
-      </section>
+      <section class="pane" aria-label="Selection">${paneOf(state)}</section>
     </div>
   `;
+}
+
+function paneOf({ route, draft }) {
+  if (draft !== null) return html`<${Editor} draft=${draft} />`;
+  if (route.key === null) return html`<${PrefixPane} key=${`prefix ${route.prefix}`} />`;
+  return html`<${KeyPane} key=${`key ${route.key}`} />`;
 }

@@ -5,6 +5,7 @@ import { keyLabel } from "./bytes.js";
 import { Cluster } from "./cluster.js";
 import { Dialog, isDialogOpen } from "./dialog.js";
 import { healthOf, OtherNodes } from "./health.js";
+import { HideValues, restoreHiddenValues } from "./hidden-values.js";
 import { periodically, useRead } from "./hooks.js";
 import { Keys } from "./keys.js";
 import { Leases } from "./leases.js";
@@ -80,6 +81,7 @@ function Header() {
         !needsUser &&
         html`<div class="session">
           <a class="pill ${tone}" href="#/cluster"><span class="lamp"></span>${short}</a>
+          <${HideValues} />
           <${LockButton} />
           <${User} />
         </div>`
@@ -141,5 +143,6 @@ onChange(() => {
   document.title = `${titleOf(state)} · Quorate`;
   render(html`<${App} />`, document.body);
 });
+restoreHiddenValues();
 startRouter();
 void startPolling();

@@ -4,8 +4,8 @@ import { keyLabel } from "./bytes.js";
 import { Changes } from "./changes.js";
 import { openDialog } from "./dialog.js";
 import { newDraft } from "./draft.js";
-import { Editor } from "./editor.js";
 import { bytes, NONE, plural } from "./format.js";
+import { unlessHidden } from "./hidden-values.js";
 import { usePages, useRead, whenKeysChange } from "./hooks.js";
 import { countKeys, deletePrefix, listKeys } from "./key-api.js";
 import { CopyAsCurl, PaneHead } from "./pane-header.js";
@@ -21,8 +21,7 @@ import { previewOf } from "./values.js";
 const PAGE = 10;
 
 export function PrefixPane() {
-  const { draft, route } = state;
-  if (draft !== null) return html`<${PaneHead} note="New key" /><${Editor} item=${null} />`;
+  const { route } = state;
   if (route.revision !== null && route.view === "compare") return html`<${Differences} />`;
   return html`<${Listing} />`;
 }
@@ -40,7 +39,7 @@ function Listing() {
   const isHidden = prefix === "" && error?.code === "PERMISSION_DENIED";
   const columns = [
     ["Key", ({ key }) => html`<${KeyLink} name=${key} from=${prefix} revision=${revision} />`],
-    ["Value", ({ preview }) => preview, "preview"],
+    ["Value", ({ preview }) => unlessHidden(preview), "preview"],
     ["Size", ({ value }) => bytes(value.length), "number"],
     ...REVISION_COLUMNS,
     ["Expires in", ({ expiresAt }) => (expiresAt === null ? NONE : timeLeft(expiresAt)), "number"],

@@ -21,6 +21,13 @@ export function navigate(hash) {
   location.hash = hash;
 }
 
+/** Like `navigate`, but keeps the draft. */
+export function navigateWithDraft(hash) {
+  position += 1;
+  history.pushState({ position }, "", hash);
+  change({ route: parseRoute(hash) });
+}
+
 function follow() {
   const route = parseRoute(location.hash);
   const isSame = routeToHash(route) === routeToHash(state.route);

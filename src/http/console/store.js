@@ -32,6 +32,8 @@ export const state = {
   refreshes: 0,
   /** Whether editing is enabled. */
   isUnlocked: false,
+  /** Whether values are hidden, for a shared screen: see hidden-values.js. */
+  hidesValues: false,
   /** Whether the Keys tab shows its time bar for the current state too. */
   isTimeBarOpen: false,
   /** The name of the user who is signed in, or null. */

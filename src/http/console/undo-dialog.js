@@ -10,6 +10,7 @@ import { navigate } from "./router.js";
 import { keysHash } from "./routes.js";
 import { animate, change, notify, state } from "./store.js";
 import { applyPlan, planUndo, problemOf } from "./undo-plan.js";
+import { LeftOutStep, UndoStep } from "./undo-step.js";
 
 const PAGE = 6;
 const ACTIONS = {
@@ -18,14 +19,6 @@ const ACTIONS = {
   delete: (keys) => `Delete ${keys} that did not exist then.`,
   lock: (keys) => `Leave out ${keys} of locks and elections.`,
   lease_ended: (keys) => `Leave out ${keys} whose lease or TTL has ended.`,
-};
-const KINDS = { create: "restored", update: "reverted", delete: "deleted" };
-const REASONS = {
-  lock: "lock or election",
-  changed: "changed meanwhile",
-  lease_ended: "lease or TTL ended",
-  lease_denied: "no access to its lease",
-  too_large: "value too large",
 };
 
 /** Shows a message with a button that undoes the changes of `target` in the given revisions. */
@@ -79,13 +72,14 @@ function preview(plan, problem, alternatives) {
           return byAction[action] && html`<li>${text(plural(byAction[action].length, "key"))}</li>`;
         })}
       </ul>
-      <${Keys} outcomes=${steps.map((step) => ({ step }))} />
+      <${Keys} Item=${UndoStep} items=${steps.map((step) => ({ plan, step }))} />
       <${Problem} error=${problem && `${toSentence(problem)} Make room first.`} />
       <${Progress} job=${job} />
     `,
     action: hasWrites && !problem && (state.isUnlocked ? "Undo" : "Enable editing and undo"),
     alternatives,
     isDanger: true,
+    isWide: true,
     onCancel: () => stop.abort(new Error("you cancelled it")),
     run: () => write(plan, job, stop.signal),
   });
@@ -119,27 +113,16 @@ async function write(plan, job, signal) {
   openDialog({
     title: failure === null ? `Undo finished, with ${left}` : "The undo has stopped",
     text: `${text}.${failure === null ? "" : " Undo again to continue."}`,
-    body: html`<${Problem} error=${failure} /><${Keys} outcomes=${job.leftOut} />`,
+    body: html`<${Problem} error=${failure} /><${Keys} Item=${LeftOutStep} items=${job.leftOut} />`,
     cancel: "Close",
   });
 }
 
-/** What the undo does to a step's key, or why it is left out. */
-export function Badge({ step, result = step.reason }) {
-  const kind = result === undefined ? KINDS[step.action] : "skipped";
-  return html`<span class="badge ${kind}">${REASONS[result] ?? `will be ${kind}`}</span>`;
-}
-
-function Keys({ outcomes }) {
-  const { shown, pager } = useSlice(outcomes, PAGE);
+function Keys({ Item, items }) {
+  const { shown, pager } = useSlice(items, PAGE);
   return html`
     <ul class="undo-keys">
-      ${shown.map(({ step, result }) => {
-        return html`<li>
-          <span class="key">${keyLabel(step.key)}</span>
-          <${Badge} step=${step} result=${result} />
-        </li>`;
-      })}
+      ${shown.map((item) => html`<li key=${item.step.key}><${Item} ...${item} /></li>`)}
     </ul>
     <${Pager} label="keys of the undo" ...${pager} />
   `;

@@ -1,8 +1,9 @@
 /** The views of a value: a Kubernetes object, foldable JSON, text and hex. */
 import { html, useMemo, useState } from "./html.js";
 import { hexDump, hexOf, decodeUtf8 } from "./bytes.js";
-import { jsonTree, revealInvisible } from "./exact-text.js";
+import { revealInvisible } from "./exact-text.js";
 import { useSlice } from "./hooks.js";
+import { jsonTree } from "./json-tree.js";
 import { kubernetesObject } from "./kubernetes.js";
 import { Facts, Pager } from "./components.js";
 

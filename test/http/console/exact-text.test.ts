@@ -2,11 +2,10 @@
 import { expect, test } from "vitest";
 import {
   normalizeLineEndings,
-  indentJson,
-  jsonTree,
   revealInvisible,
   applyEdit,
 } from "../../../src/http/console/exact-text.js";
+import { indentJson, jsonTree } from "../../../src/http/values/json-tree.ts";
 
 test("formatting JSON preserves digits, escapes, key order and duplicate keys", () => {
   const json = '{"b":1234567890123456789,"1":[1.0,{}],"b":"\\u00e4\\",]"}';

@@ -1,0 +1,38 @@
+/** The text field of the editor: CodeMirror, or a textarea if that could not be loaded. */
+import { html, useLayoutEffect, useRef } from "./html.js";
+import { normalizeLineEndings } from "./exact-text.js";
+import { change } from "./store.js";
+
+/** The module code-editor.js: undefined while it is loading, null if it could not be loaded. */
+export let codeEditor;
+let loading = null;
+
+export function loadCodeEditor() {
+  loading ??= import("./code-editor.js")
+    .catch(() => null)
+    .then((module) => {
+      codeEditor = module;
+      change();
+    });
+  return loading;
+}
+
+/** The ref `editor` receives the result of `createEditor`. `hasName` is true for a new key. */
+export function CodeField({ text, format, onInput, editor, hasName }) {
+  const host = useRef(null);
+  void loadCodeEditor();
+  useLayoutEffect(() => {
+    if (!codeEditor) return undefined;
+    const options = { text: normalizeLineEndings(text), format, onInput };
+    editor.current = codeEditor.createEditor(host.current, options);
+    return editor.current.destroy;
+  }, [codeEditor]);
+  useLayoutEffect(() => {
+    if (document.activeElement.id !== "key-name") editor.current?.focus();
+  }, [codeEditor, hasName]);
+  useLayoutEffect(() => editor.current?.setText(normalizeLineEndings(text)), [text]);
+  if (codeEditor !== null) return html`<div class="code" ref=${host}></div>`;
+  return html`<textarea class="code" aria-label="Value" spellcheck=${false}
+    value=${normalizeLineEndings(text)}
+    onInput=${({ target }) => onInput(target.value)}></textarea>`;
+}

@@ -1,0 +1,58 @@
+/** One key of an undo: what happens to it, and the diff of its value. */
+import { html } from "./html.js";
+import { keyLabel } from "./bytes.js";
+import { Comparison } from "./comparison.js";
+import { Status } from "./components.js";
+import { useKeyedState, useRead } from "./hooks.js";
+import { readKey } from "./key-api.js";
+import { withTime } from "./revision-times.js";
+import { state } from "./store.js";
+
+/** In a plan with more keys, the diffs start closed. */
+const OPEN_STEPS_MAX = 3;
+const KINDS = { create: "restored", update: "reverted", delete: "deleted" };
+const REASONS = {
+  lock: "lock or election",
+  changed: "changed meanwhile",
+  lease_ended: "lease or TTL ended",
+  lease_denied: "no access to its lease",
+  too_large: "value too large",
+};
+
+/** A key that the undo has left out. It has no diff, as it may have changed since the plan. */
+export function LeftOutStep({ step, result }) {
+  return html`<p class="undo-step">
+    <span class="key">${keyLabel(step.key)}</span><${Badge} step=${step} result=${result} />
+  </p>`;
+}
+
+export function UndoStep({ plan, step, isExcluded }) {
+  const startsOpen = plan.steps.length <= OPEN_STEPS_MAX && !state.hidesValues;
+  const [isOpen, setOpen] = useKeyedState(startsOpen, startsOpen);
+  return html`
+    <details class="undo-step" open=${isOpen} onToggle=${({ target }) => setOpen(target.open)}>
+      <summary>
+        <span class="key">${keyLabel(step.key)}</span>
+        ${!isExcluded && html`<${Badge} step=${step} />`}
+      </summary>
+      ${isOpen && html`<${Values} name=${step.key} revisions=${[plan.revision, plan.present]} />`}
+    </details>
+  `;
+}
+
+/** What the undo does to a step's key, or why it is left out. */
+function Badge({ step, result = step.reason }) {
+  const kind = result === undefined ? KINDS[step.action] : "skipped";
+  return html`<span class="badge ${kind}">${REASONS[result] ?? `will be ${kind}`}</span>`;
+}
+
+function Values({ name, revisions }) {
+  const read = (signal) => Promise.all(revisions.map((each) => readKey(name, each, signal)));
+  const { data, error } = useRead(read, [name, revisions], null);
+  if (data === undefined) return html`<${Status} data=${data} error=${error} />`;
+  // The comparison shows the undo, so what it removes is on the left, in red.
+  const [right, left] = data.map((item) => item?.value ?? null);
+  if (left === right) return html`<p class="empty">Only its lease or TTL differs.</p>`;
+  return html`<${Comparison} left=${left} right=${right}
+    titles=${["Current", `Revision ${withTime(revisions[0])}`]} />`;
+}
