@@ -3,8 +3,11 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";
 import { createInterface } from "node:readline";
-import { machineMemoryBytes } from "../../src/server/process/heap-limit.ts";
 import type { DevCerts } from "./certs.ts";
+import { productionEnv } from "./production-env.ts";
+
+const PROGRAM = "src/main.ts";
+const PRELOAD = ["--import", "./dev/local-cluster/exit-with-parent.ts"];
 
 export interface DevNodeOptions {
   readonly name: string;
@@ -63,20 +66,11 @@ export class DevNode {
       "status-seconds": "0",
     };
     const flags = Object.entries(settings).flatMap(([flag, value]) => [`--${flag}`, value]);
-    // A process with an IPC channel to its parent cannot raise its own heap limit.
-    const heap = `--max-old-space-size=${Math.floor(machineMemoryBytes() / 2 ** 20)}`;
-    const args = [
-      heap,
-      "--import",
-      "./dev/local-cluster/exit-with-parent.ts",
-      "src/main.ts",
-      "serve",
-      ...flags,
-    ];
+    const args = ["serve", ...flags];
     // Use a separate process group, so that Ctrl-C reaches only the parent, which stops the nodes.
-    const child = spawn(process.execPath, args, {
+    const child = spawn(process.execPath, [...PRELOAD, PROGRAM, ...args], {
       detached: true,
-      env: { ...process.env, ...tokenOf(membership) },
+      env: productionEnv(PROGRAM, args, { ...process.env, ...tokenOf(membership) }),
       stdio: ["ignore", "pipe", "pipe", "ipc"],
     });
     this.#process = child;

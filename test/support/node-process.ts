@@ -3,6 +3,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { productionEnv } from "../../dev/local-cluster/production-env.ts";
 import { until } from "./until.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
@@ -55,8 +56,7 @@ export interface LaunchOptions {
   readonly env?: NodeJS.ProcessEnv;
   /**
    * Starts the node as an operator does, for benchmarks. It inherits the environment and the
-   * output, so no log is captured. It gets no IPC channel, with which it could not raise its heap
-   * limit.
+   * output, so no log is captured. It gets no IPC channel, and so re-executes itself.
    */
   readonly standalone?: boolean;
 }
@@ -75,8 +75,9 @@ export class NodeProcess {
     const before = standalone ? imports : ["dev/local-cluster/exit-with-parent.ts", ...imports];
     const file = imports.length > 0 ? SOURCE : program;
     const flags = before.flatMap((file) => ["--import", join(ROOT, file)]);
+    const env = { ...(standalone ? process.env : cleanEnv()), ...options.env };
     const child: ChildProcess = spawn(process.execPath, [...flags, file, ...args], {
-      env: { ...(standalone ? process.env : cleanEnv()), ...options.env },
+      env: standalone ? env : productionEnv(file, args, env),
       stdio: standalone ? "inherit" : ["ignore", "pipe", "pipe", "ipc"],
     });
     this.#child = child;

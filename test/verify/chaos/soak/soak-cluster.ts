@@ -1,10 +1,6 @@
 /** The cluster of one part of a soak run, whose clocks can be set. */
 import { deepStrictEqual } from "node:assert";
 import { QuorateClient } from "../../../../src/client/index.ts";
-import {
-  machineMemoryBytes,
-  reexecEnvironment,
-} from "../../../../src/server/process/heap-limit.ts";
 import { ChaosCluster, type ChaosClusterOptions } from "../chaos-cluster.ts";
 import type { ChaosNode } from "../chaos-node.ts";
 import { saveArtifacts } from "../checkers.ts";
@@ -23,23 +19,13 @@ export interface SoakOptions {
   readonly log: (line: string) => void;
 }
 
-/** A node with an IPC channel does not tune its heap and allocator itself. */
-const env = reexecEnvironment({
-  names: [],
-  args: ["serve"],
-  execArgv: [],
-  env: {},
-  heapLimitBytes: 0,
-  machineBytes: machineMemoryBytes(),
-});
-
 /** Runs `work` on three nodes. If it fails, the error names a folder with their logs. */
 export async function withSoakCluster(
   options: ChaosClusterOptions,
   work: (soak: ChaosCluster, client: QuorateClient) => Promise<void>,
 ): Promise<void> {
   const imports = ["test/verify/chaos/soak/preload.ts"];
-  const defaults = { imports, env, hasVolumes: false, partitionable: false };
+  const defaults = { imports, hasVolumes: false, partitionable: false };
   const soak = await ChaosCluster.open(3, { ...defaults, ...options });
   const client = new QuorateClient({ endpoints: soak.urls, timeoutMs: 60_000 });
   try {
