@@ -1,4 +1,4 @@
-# Recipes run the pinned Node.js in node_modules/.bin, directly or through an npm script.
+# Recipes run the Node.js in node_modules/.bin (see dev/install.sh), directly or through an npm script.
 stamp := node_modules/.package-lock.json
 # Puts that Node.js first for a program that starts other tools.
 pinned = PATH="$$PWD/node_modules/.bin:$$PATH"
@@ -27,7 +27,7 @@ cluster = $(if $(or $(is_dir_set),$(shell $(processes) hello >/dev/null 2>&1 && 
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-slow test-docker test-e2e test-oldest test-full format build release audit clean sim sim-liveness sim-archive chaos soak drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage bench-wear screenshots proto site site-preview npm docker
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-slow test-docker test-e2e test-oldest test-full format build release audit clean sim sim-liveness sim-archive chaos soak drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage bench-wear screenshots proto site site-preview npm docker force
 
 ##@ Setup
 
@@ -36,9 +36,11 @@ help: ## List the targets
 
 install: $(stamp) ## Install the pinned dependencies if they are missing or outdated
 
-$(stamp): package-lock.json | npm
-	@echo "installing the pinned dependencies…"
-	@npm ci --no-audit --no-fund --loglevel=error
+# npm writes the stamp even if it leaves a folder without a Node.js that runs.
+force_without_node = $(shell $(1)/node_modules/.bin/node --version >/dev/null 2>&1 || echo force)
+
+$(stamp): package-lock.json $(call force_without_node,.) | npm
+	@sh dev/install.sh . --fallback
 	@touch $@
 
 npm:
@@ -118,8 +120,8 @@ test-e2e: $(stamp) ## Test real processes, the command line, the browser and con
 
 # A package has only one `node` program, so the oldest supported version has its own package.json.
 oldest := dev/oldest-node
-$(oldest)/$(stamp): $(oldest)/package-lock.json | npm
-	@npm ci --prefix $(oldest) --no-audit --no-fund --loglevel=error
+$(oldest)/$(stamp): $(oldest)/package-lock.json $(call force_without_node,$(oldest)) | npm
+	@sh dev/install.sh $(oldest)
 	@touch $@
 
 slow_client_tests = $(foreach name,cluster examples failover guide locks undo-model,test/client/$(name).%)
@@ -207,7 +209,7 @@ screenshots: $(stamp) ## Regenerate the screenshots in docs/images with Chromium
 
 # The site has its own package.json, because nothing else needs its many packages.
 docs/site/node_modules/.package-lock.json: docs/site/package-lock.json | npm
-	@npm ci --prefix docs/site --no-audit --no-fund --loglevel=error
+	@npm ci --prefix docs/site --include=dev --include=optional --no-audit --no-fund --loglevel=error
 	@touch $@
 
 site: docs/site/node_modules/.package-lock.json ## Build the documentation site in docs/site/dist

@@ -10,7 +10,7 @@ const ROOT = join(import.meta.dirname, "..", "..");
 
 /** Returns CycloneDX JSON. `time` is a Unix timestamp in seconds. */
 export function billOfMaterials(time: number): string {
-  const args = ["sbom", "--sbom-format=cyclonedx", "--package-lock-only"];
+  const args = ["sbom", "--sbom-format=cyclonedx", "--package-lock-only", "--include=dev"];
   const text = execFileSync("npm", args, { cwd: ROOT, encoding: "utf8", maxBuffer: 2 ** 26 });
   const bill = JSON.parse(text) as {
     serialNumber?: string;

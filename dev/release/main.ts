@@ -12,6 +12,7 @@ import { billOfMaterials } from "../build/sbom.ts";
 import { buildDebian, buildEtcdDebian } from "./debian.ts";
 import { writeEtcdPackage } from "./etcd-package.ts";
 import { type Architecture, buildExecutable, fetchNode } from "./executable.ts";
+import { requirePinnedNode } from "./pinned-node.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 const RELEASE = join(ROOT, "release");
@@ -21,6 +22,7 @@ function run(command: string, ...args: readonly string[]): string {
   return execFileSync(command, args, { cwd: ROOT, encoding: "utf8", maxBuffer: 2 ** 26 });
 }
 
+requirePinnedNode();
 const time = Number(run("git", "log", "-1", "--format=%ct"));
 rmSync(RELEASE, { recursive: true, force: true });
 mkdirSync(RELEASE);
