@@ -27,7 +27,7 @@ cluster = $(if $(or $(is_dir_set),$(shell $(processes) hello >/dev/null 2>&1 && 
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-slow test-docker test-e2e test-oldest test-full format build release audit clean sim sim-liveness sim-archive chaos soak drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage bench-wear screenshots proto site site-preview npm docker force
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-slow test-docker test-e2e test-oldest test-full format build release release-check audit clean sim sim-liveness sim-archive chaos soak drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage bench-wear screenshots proto site site-preview npm docker force
 
 ##@ Setup
 
@@ -231,8 +231,11 @@ release: $(stamp) ## Build all release packages, with checksums, in release/
 	@echo "building all packages, for about a minute…"
 	@$(pinned) node dev/release/main.ts
 
+release-check: $(stamp) ## Run the checks of a release that this commit has not passed. For one: ONLY=sim
+	@node_modules/.bin/node dev/release-check/main.ts $(ONLY)
+
 audit: $(stamp) ## Check the packages in the program for known vulnerabilities
 	@node_modules/.bin/node dev/build/audit.ts
 
-clean: ## Remove build output and the data of `make run`
+clean: ## Remove build output, the data of `make run` and the results of `make release-check`
 	rm -rf dist dist-client release docs/site/dist coverage .quorate
