@@ -2,6 +2,7 @@
 import { existsSync, globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
+import { transitiveImports } from "./support/import-graph.ts";
 
 interface Source {
   readonly path: string;
@@ -133,6 +134,16 @@ test("code for Node.js avoids AbortSignal.any, which leaks on version 22", () =>
   const forNode = inSrc.filter(({ path }) => path.endsWith(".ts"));
   const ban = { word: /\bAbortSignal\.any\b/, why: "use LinkedController" };
   expect(violations(forNode, [ban])).toEqual([]);
+});
+
+test("make run and make test avoid `using`, which Node.js 22 cannot parse", () => {
+  const isEntry = (path: string) =>
+    /(?<!\.slow|\.e2e|\.full)\.test\.ts$|^(src|dev\/local-cluster)\/.*\.ts$/.test(path);
+  const entries = sources.map(({ path }) => path).filter(isEntry);
+  const reached = new Set(entries.flatMap((path) => [...transitiveImports(root, path)]));
+  const loaded = sources.filter(({ path }) => reached.has(path));
+  const ban = { word: /\busing \w+ = /, why: "use try and finally" };
+  expect(matches(loaded, "code", ban)).toEqual([]);
 });
 
 test("the store does not depend on the order of object keys", () => {

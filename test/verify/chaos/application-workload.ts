@@ -268,8 +268,12 @@ export class ApplicationWorkload implements Workload {
 
   async #lead(client: QuorateClient): Promise<void> {
     const options = { ttlMs: LOCK_TTL_MS, signal: this.#stopping.signal };
-    await using leadership = await client.election(ELECTION).campaign("candidate", options);
-    await this.#work("leadership", leadership);
+    const leadership = await client.election(ELECTION).campaign("candidate", options);
+    try {
+      await this.#work("leadership", leadership);
+    } finally {
+      await leadership[Symbol.asyncDispose]();
+    }
   }
 
   /** Some holders work for longer than the TTL, so that a fault can take their lock away. */
