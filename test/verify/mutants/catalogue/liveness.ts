@@ -33,7 +33,7 @@ export const liveness: readonly Mutation[] = [
     id: "E18-polls-delay-election",
     breaks: "After the leader has died, the polls of slow followers keep delaying their campaigns.",
     edits: [{ file: takeover, from: " || !core.hasLiveLeader", to: "" }],
-    tests: ["test/verify/sim/sim.test.ts"],
+    tests: ["test/verify/sim/sim.slow.test.ts"],
   },
   {
     id: "E18-idle-is-stalled",
@@ -147,6 +147,6 @@ export const liveness: readonly Mutation[] = [
         to: " || !mayGrant || core.recoveredIndex !== null",
       },
     ],
-    tests: ["test/verify/sim/sim.test.ts"],
+    tests: ["test/verify/sim/sim.slow.test.ts"],
   },
 ];
