@@ -13,11 +13,11 @@ export interface BenchCluster {
   stop(): Promise<void>;
 }
 
-/** Starts a cluster with the default timeouts, and waits until every node is ready. */
-export async function startCluster({ size = 3, settings = {} } = {}): Promise<BenchCluster> {
+/** Starts three nodes with the default timeouts, and waits until every node is ready. */
+export async function startCluster({ settings = {} } = {}): Promise<BenchCluster> {
   // The directory for temporary files may be in memory, where a sync costs nothing.
   const parent = mkdtempSync(join(import.meta.dirname, "..", ".bench-"));
-  const cluster = await Cluster.start({ size, settings, parent, standalone: true, stopped: true });
+  const cluster = await Cluster.start({ settings, parent, standalone: true, stopped: true });
   for (const member of cluster.members) member.start({ "log-level": "warn" }, ["election-ms"]);
   await cluster.ready();
   const leader = await cluster.leader();

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Pool } from "undici";
 
-export const VALUE = "x".repeat(1_000);
+const VALUE = "x".repeat(1_000);
 /** Just under the limit of operations in a transaction. */
 const KEYS_PER_TXN = 125;
 const FILLERS = 4;

@@ -1,4 +1,4 @@
-/** Replaces every node of a cluster under load: for a test, and for a benchmark. */
+/** Replaces every node of a cluster under load. */
 import { call, keyUrl } from "../support/client.ts";
 import type { Cluster, Member } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
