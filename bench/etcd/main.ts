@@ -1,6 +1,6 @@
 /**
  * `make bench-etcd`: compares three nodes of Quorate with three of etcd, running alternately. It
- * prints the medians of `ROUNDS` rounds, and the median and range of their ratios, as Markdown.
+ * prints the median round of each figure, and the range of all `ROUNDS` ratios, as Markdown.
  * It plots the ratios in `bench-ratios.svg`.
  *
  * docs/BENCHMARKS.md lists the variables. The HTTP scenarios compare Quorate's own API with etcd's

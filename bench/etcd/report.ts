@@ -1,5 +1,4 @@
 /** Formats the results of `make bench-etcd` as the tables of docs/BENCHMARKS.md. */
-import { median } from "../median.ts";
 import type { Figure, Figures, Scenario, Stage } from "./scenarios.ts";
 
 /** The figures of a scenario in each round. */
@@ -28,11 +27,16 @@ const FORMATS = {
   requestCpu: { label: ": CPU per request", unit: "ms" },
 } as const;
 
-/** Rounds differ by a tenth or more, so a third digit would be noise. */
-const text = (value: number) => value.toLocaleString("en", { maximumSignificantDigits: 2 });
+/** With fewer digits, rounding would change a ratio by up to a tenth. */
+const DIGITS = 3;
+
+const text = (value: number) => value.toLocaleString("en", { maximumSignificantDigits: DIGITS });
 const figuresOf = ({ scenario }: Result) => Object.keys(scenario.goals) as Figure[];
-const valuesOf = (rounds: readonly Figures[], figure: Figure) =>
-  rounds.map((figures) => figures[figure] ?? Number.NaN);
+
+/** Rounded as in the tables, so that a ratio is the quotient of its printed columns. */
+function valuesOf(rounds: readonly Figures[], figure: Figure): readonly number[] {
+  return rounds.map((figures) => Number(figures[figure]?.toPrecision(DIGITS)));
+}
 
 type Server = "quorate" | "etcd" | "consul";
 
@@ -42,9 +46,19 @@ function ratiosOf(result: Result, figure: Figure, other: Server = "etcd"): reado
   return valuesOf(result.quorate, figure).map((own, round) => own / (theirs[round] ?? Number.NaN));
 }
 
-/** The median and the range. */
-function ratioText(ratios: readonly number[]): string {
-  const [middle, least, most] = [median(ratios), Math.min(...ratios), Math.max(...ratios)];
+/** The round with the median ratio to etcd. Of two middle rounds, it is the worse for Quorate. */
+function medianRoundOf(result: Result, figure: Figure): number {
+  const ratios = ratiosOf(result, figure);
+  const ascending = [...ratios.keys()].sort((one, other) => ratios[one] - ratios[other]);
+  const bestFirst = figure === "rate" ? ascending.toReversed() : ascending;
+  return bestFirst[Math.floor(bestFirst.length / 2)];
+}
+
+/** The ratio of the median round, and the range of all rounds. */
+function ratioText(result: Result, figure: Figure, other: Server = "etcd"): string {
+  const ratios = ratiosOf(result, figure, other);
+  const middle = ratios[medianRoundOf(result, figure)];
+  const [least, most] = [Math.min(...ratios), Math.max(...ratios)];
   // A second decimal is shown only if the rounds agree that closely, or the ratio is small.
   const digits = most - least < 0.1 || middle < 0.3 ? 2 : 1;
   return `${middle.toFixed(digits)} (${least.toFixed(digits)} to ${most.toFixed(digits)})`;
@@ -61,23 +75,13 @@ type Columns = Readonly<Record<string, Cell>>;
 
 function amountOf(server: Server): Cell {
   return (row) => {
-    return `${text(median(valuesOf(row[server], row.figure)))} ${FORMATS[row.figure].unit}`.trim();
+    const value = valuesOf(row[server], row.figure)[medianRoundOf(row, row.figure)];
+    return `${text(value)} ${FORMATS[row.figure].unit}`.trim();
   };
 }
 
-/** A ratio gets a dagger if the quotient of the two medians differs from it by this share. */
-const MARKED_DIFFERENCE = 0.1;
-const MARK_NOTE =
-  "† The median of each round's own ratio. " +
-  "The two columns can come from different rounds, so their quotient differs.";
-
 function ratioTo(server: Server): Cell {
-  return (row) => {
-    const ratios = ratiosOf(row, row.figure, server);
-    const medianOf = (each: Server): number => median(valuesOf(row[each], row.figure));
-    const difference = Math.abs(medianOf("quorate") / medianOf(server) / median(ratios) - 1);
-    return ratioText(ratios) + (difference > MARKED_DIFFERENCE ? "†" : "");
-  };
+  return (row) => ratioText(row, row.figure, server);
 }
 
 const RATE_COLUMNS: Columns = {
@@ -85,7 +89,7 @@ const RATE_COLUMNS: Columns = {
   "Quorate, per second": amountOf("quorate"),
   "etcd, per second": amountOf("etcd"),
   Ratio: ratioTo("etcd"),
-  "CPU ratio": (row) => ratioText(ratiosOf(row, "cpu")),
+  "CPU ratio": (row) => ratioText(row, "cpu"),
 };
 
 const FIGURE_COLUMNS: Columns = {
@@ -101,14 +105,13 @@ const CONSUL_COLUMNS: Columns = {
 };
 
 /** Empty if there are no rows. */
-function tableOf(columns: Columns, rows: readonly Row[]): string {
+function sectionOf(title: string, columns: Columns, rows: readonly Row[]): string {
   if (rows.length === 0) return "";
   const headings = Object.keys(columns);
   const alignments = headings.map((_, at) => (at === 0 ? "---" : "--:"));
   const body = rows.map((row) => Object.values(columns).map((cell) => cell(row)));
   const lines = [headings, alignments, ...body].map((cells) => `|${cells.join("|")}|`);
-  const note = lines.some((line) => line.includes("†")) ? ["", MARK_NOTE] : [];
-  return [...lines, ...note].join("\n");
+  return [title, "", ...lines].join("\n");
 }
 
 export function tablesOf(results: readonly Result[]): string {
@@ -121,12 +124,12 @@ export function tablesOf(results: readonly Result[]): string {
   });
   const { rates = [], http = [], others = [] } = groups;
   const hasConsul = http.some(({ consul }) => consul.length > 0);
-  const tables = [
-    tableOf({ ...FIGURE_COLUMNS, ...(hasConsul ? CONSUL_COLUMNS : {}) }, http),
-    tableOf(RATE_COLUMNS, rates),
-    tableOf(FIGURE_COLUMNS, others),
+  const sections = [
+    sectionOf("## HTTP API", { ...FIGURE_COLUMNS, ...(hasConsul ? CONSUL_COLUMNS : {}) }, http),
+    sectionOf("## Throughput", RATE_COLUMNS, rates),
+    sectionOf("## Latency, memory and recovery\n\nLower is better.", FIGURE_COLUMNS, others),
   ];
-  return tables.filter((table) => table !== "").join("\n\n");
+  return sections.filter((section) => section !== "").join("\n\n");
 }
 
 /** One line for each goal that was missed. */
@@ -134,7 +137,8 @@ export function missedGoals(results: readonly Result[]): readonly string[] {
   return results.flatMap((result) => {
     return figuresOf(result).flatMap((figure) => {
       const { name, goals } = result.scenario;
-      const [ratio, goal] = [median(ratiosOf(result, figure)), goals[figure] ?? null];
+      const ratio = ratiosOf(result, figure)[medianRoundOf(result, figure)];
+      const goal = goals[figure] ?? null;
       if (goal === null || (figure === "rate" ? ratio >= goal : ratio <= goal)) return [];
       return [`missed: ${name}: ${figure} is ${ratio.toFixed(2)} times etcd's, goal ${goal}`];
     });

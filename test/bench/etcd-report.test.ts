@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { missedGoals, type Result, tablesOf } from "../../bench/etcd/report.ts";
 import { type Figures, STAGES } from "../../bench/etcd/scenarios.ts";
+import { textOf } from "../docs/manual.ts";
 
 const QUORATE = [{ rate: 1_449, p99: 20, cpu: 50 }];
 const ETCD = [{ rate: 951, p99: 10, cpu: 100 }];
@@ -15,37 +16,85 @@ function resultsOf(names: RegExp, consul: readonly Figures[] = []): Result[] {
   );
 }
 
+function rowsOf(table: string): string[] {
+  return table.split("--:|\n")[1].split("\n");
+}
+
+/** Rounds in which all figures have the same value. */
+function roundsOf(values: readonly number[]): Figures[] {
+  return values.map((value) => ({ rate: value, p99: value, cpu: value }));
+}
+
+function postResults(quorate: number[], etcd: number[], consul: number[] = []): Result[] {
+  const [result] = resultsOf(/HTTP: POST, 64/, roundsOf(consul));
+  return [{ ...result, quorate: roundsOf(quorate), etcd: roundsOf(etcd) }];
+}
+
 test("HTTP loads have their own table, which alone has Consul's columns", () => {
   expect(tablesOf(resultsOf(/^(Put|HTTP: POST), 64/, CONSUL)).split("\n")).toEqual([
+    "## HTTP API",
+    "",
     "|Figure|Quorate|etcd|Ratio|Consul|Ratio to Consul|",
     "|---|--:|--:|--:|--:|--:|",
-    "|HTTP: POST, 64 clients, per second|1,400|950|1.52 (1.52 to 1.52)|2,000|0.71 (0.71 to 0.71)|",
+    "|HTTP: POST, 64 clients, per second|1,450|951|1.52 (1.52 to 1.52)|2,050|0.71 (0.71 to 0.71)|",
     "|HTTP: POST, 64 clients, p99|20 ms|10 ms|2.00 (2.00 to 2.00)|8 ms|2.50 (2.50 to 2.50)|",
+    "",
+    "## Throughput",
     "",
     "|Load|Quorate, per second|etcd, per second|Ratio|CPU ratio|",
     "|---|--:|--:|--:|--:|",
-    "|Put, 64 clients|1,400|950|1.52 (1.52 to 1.52)|0.50 (0.50 to 0.50)|",
+    "|Put, 64 clients|1,450|951|1.52 (1.52 to 1.52)|0.50 (0.50 to 0.50)|",
   ]);
 });
 
 test("Consul's columns are left out if it was skipped", () => {
   expect(tablesOf(resultsOf(/new connections/)).split("\n")).toEqual([
+    "## HTTP API",
+    "",
     "|Figure|Quorate|etcd|Ratio|",
     "|---|--:|--:|--:|",
     "|HTTP: 1,000 new connections, p99|20 ms|10 ms|2.00 (2.00 to 2.00)|",
   ]);
 });
 
-test("a ratio is the median of the rounds' ratios, marked if the columns disagree", () => {
-  const rounds = (...times: number[]) => times.map((time) => ({ p999: time, longest: time }));
-  const [result] = resultsOf(/2,000 puts/);
-  const table = tablesOf([{ ...result, quorate: rounds(10, 20, 90), etcd: rounds(20, 10, 30) }]);
-  expect(table.split("\n").slice(2)).toEqual([
-    "|Million keys: 2,000 puts a second, p99.9|20 ms|20 ms|2.0 (0.5 to 3.0)†|",
-    "|Million keys: 2,000 puts a second, longest|20 ms|20 ms|2.0 (0.5 to 3.0)†|",
-    "",
-    expect.stringMatching(/^† .* different rounds/),
+test("all columns of a row come from the round with the median ratio to etcd", () => {
+  expect(rowsOf(tablesOf(postResults([20, 10, 90], [40, 5, 30], [10, 20, 15])))).toEqual([
+    "|HTTP: POST, 64 clients, per second|10|5|2.0 (0.5 to 3.0)|20|0.5 (0.5 to 6.0)|",
+    "|HTTP: POST, 64 clients, p99|10 ms|5 ms|2.0 (0.5 to 3.0)|20 ms|0.5 (0.5 to 6.0)|",
   ]);
+});
+
+test("of two middle rounds, the table and the goals use the worse one for Quorate", () => {
+  const results = postResults([40, 24, 5, 16], [10, 20, 10, 10]);
+  expect(rowsOf(tablesOf(results))).toEqual([
+    "|HTTP: POST, 64 clients, per second|24|20|1.2 (0.5 to 4.0)|",
+    "|HTTP: POST, 64 clients, p99|16 ms|10 ms|1.6 (0.5 to 4.0)|",
+  ]);
+  expect(missedGoals(results)).toContain(
+    "missed: HTTP: POST, 64 clients: p99 is 1.60 times etcd's, goal 1.5",
+  );
+});
+
+test.each([1, 3, 4, 5])(
+  "with %i rounds, a ratio is the quotient of its printed columns",
+  (length) => {
+    const spread = (seed: number) =>
+      Array.from({ length }, (_, at) => 40 ** (2 + Math.sin(seed + at)));
+    for (let seed = 0; seed < 50; seed++) {
+      for (const row of rowsOf(tablesOf(postResults(spread(seed), spread(7 * seed))))) {
+        const cells = row.replaceAll(",", "").split("|").slice(2);
+        const [own, theirs, ratio] = cells.map((cell) => cell.split(" ")[0]);
+        const [, decimals] = ratio.split(".");
+        expect((Number(own) / Number(theirs)).toFixed(decimals.length), row).toBe(ratio);
+      }
+    }
+  },
+);
+
+test("each section begins as in docs/BENCHMARKS.md, so that it can be pasted there", () => {
+  const beginnings = tablesOf(resultsOf(/./)).match(/## .*?\|Ratio\|/gs);
+  expect(beginnings).toHaveLength(3);
+  for (const beginning of beginnings) expect(textOf("docs/BENCHMARKS.md")).toContain(beginning);
 });
 
 test("goals compare Quorate with etcd only", () => {
@@ -58,7 +107,7 @@ test("a light load has rows for a put, a read, a watch event and the CPU time", 
   const quorate = [{ put: 4, read: 1, event: 6, requestCpu: 8 }];
   const etcd = [{ put: 2, read: 2, event: 2, requestCpu: 2 }];
   const table = tablesOf(resultsOf(/^Light/).map((result) => ({ ...result, quorate, etcd })));
-  expect(table.split("\n").slice(2)).toEqual(
+  expect(rowsOf(table)).toEqual(
     ["new", "warm"].flatMap((state) => [
       `|Light, ${state} nodes: put|4 ms|2 ms|2.00 (2.00 to 2.00)|`,
       `|Light, ${state} nodes: read|1 ms|2 ms|0.50 (0.50 to 0.50)|`,
