@@ -48,18 +48,33 @@ export function figuresOf(outcomes: readonly Outcome[], from: number, to: number
   };
 }
 
-/** Combines rounds: the most failures and elections, and the median pause to 0.1 s. */
-function summaryOf(results: readonly Result[], client: string): Omit<Result, "fault" | "client"> {
-  const rounds = results.filter((result) => result.client === client);
+const roundPause = (ms: number): number => 100 * Math.round(ms / 100);
+
+/** Combines rounds for the goals: the most failures and elections, and the median pause. */
+function summaryOf(rounds: readonly Result[]): Omit<Result, "fault" | "client"> {
   return {
     failed: Math.max(...rounds.map(({ failed }) => failed)),
-    pauseMs: 100 * Math.round(median(rounds.map(({ pauseMs }) => pauseMs)) / 100),
+    pauseMs: roundPause(median(rounds.map(({ pauseMs }) => pauseMs))),
     isLockLost: rounds.some(({ isLockLost }) => isLockLost),
     elections: Math.max(...rounds.map(({ elections }) => elections)),
   };
 }
 
 const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
+
+/** A single number if the rounds agree. */
+function rangeText(values: readonly number[], decimals = 0): string {
+  const least = Math.min(...values).toFixed(decimals);
+  const most = Math.max(...values).toFixed(decimals);
+  return least === most ? least : `${least} to ${most}`;
+}
+
+function cellOf(rounds: readonly Result[]): string {
+  const failures = rounds.map(({ failed }) => failed);
+  const pauses = rounds.map(({ pauseMs }) => roundPause(pauseMs) / 1_000);
+  const lock = rounds.some(({ isLockLost }) => isLockLost) ? ", lock lost" : "";
+  return `${rangeText(failures)} / ${rangeText(pauses, 1)} s${lock}`;
+}
 
 export function reportOf(results: readonly Result[]): { table: string; missed: string[] } {
   const clients = [...new Set(results.map(({ client }) => client))];
@@ -70,12 +85,13 @@ export function reportOf(results: readonly Result[]): { table: string; missed: s
   const missed: string[] = [];
   for (const [fault, ofFault] of Map.groupBy(results, (result) => result.fault)) {
     const { name, isPlanned = false, slowsAll = false } = fault;
-    const etcd = summaryOf(ofFault, BASELINE);
+    const roundsOf = (client: string): Result[] => ofFault.filter((it) => it.client === client);
+    const etcd = summaryOf(roundsOf(BASELINE));
     const goalMs = etcd.pauseMs;
-    const { elections } = summaryOf(ofFault, OWN_CLIENT);
+    const { elections } = summaryOf(roundsOf(OWN_CLIENT));
     if (slowsAll && elections > 0) missed.push(`missed: ${name}: the leader did not stay`);
     const cells = clients.map((client) => {
-      const { failed, pauseMs, isLockLost } = summaryOf(ofFault, client);
+      const { failed, pauseMs, isLockLost } = summaryOf(roundsOf(client));
       const miss = (what: string): number => missed.push(`missed: ${name}, ${client}: ${what}`);
       const mayFail = isPlanned ? client === BASELINE : client !== OWN_CLIENT;
       if (slowsAll) {
@@ -84,9 +100,12 @@ export function reportOf(results: readonly Result[]): { table: string; missed: s
       } else if (failed > 0 && !mayFail) miss(`${failed} failed`);
       if (isLockLost) miss("the lock was lost");
       if (pauseMs > goalMs) miss(`a pause of ${seconds(pauseMs)}, etcd's is ${seconds(goalMs)}`);
-      return `${failed} / ${seconds(pauseMs)}${isLockLost ? ", lock lost" : ""}`;
+      return cellOf(roundsOf(client));
     });
-    rows.push([name, ...cells, `${elections} / ${etcd.elections}`]);
+    const electionRanges = [OWN_CLIENT, BASELINE].map((client) =>
+      rangeText(roundsOf(client).map((round) => round.elections)),
+    );
+    rows.push([name, ...cells, electionRanges.join(" / ")]);
   }
   return { table: rows.map((cells) => `|${cells.join("|")}|`).join("\n"), missed };
 }

@@ -43,6 +43,20 @@ test("the report has a row for each fault, and names the missed goals", () => {
   ]);
 });
 
+test("the report gives a range where the rounds differ", () => {
+  const usual = { fault: { name: "Kill" }, isLockLost: false };
+  const { table, missed } = reportOf([
+    { ...usual, client: OWN_CLIENT, failed: 68, pauseMs: 700, elections: 1 },
+    { ...usual, client: OWN_CLIENT, failed: 0, pauseMs: 1_150, elections: 2 },
+    { ...usual, client: OWN_CLIENT, failed: 9, pauseMs: 800, elections: 1 },
+    ...[980, 1_000, 1_040].map((pauseMs) => {
+      return { ...usual, client: BASELINE, failed: 5, pauseMs, elections: 1 };
+    }),
+  ]);
+  expect(table.split("\n")[2]).toBe("|Kill|0 to 68 / 0.7 to 1.2 s|5 / 1.0 s|1 to 2 / 1|");
+  expect(missed).toEqual(["missed: Kill, Quorate's client: 68 failed"]);
+});
+
 test.each([
   [{ failed: 4, elections: 0 }, []],
   [{ failed: 5, elections: 0 }, ["missed: Slow, Quorate's client: 5 failed, and 5 on etcd"]],
