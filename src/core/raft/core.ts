@@ -191,7 +191,7 @@ export class Core {
    * the thesis). The removed node's own vote does not count.
    */
   get mayCampaign(): boolean {
-    if (this.recovering !== null || !this.hasJoined) return false;
+    if (!this.isParticipating) return false;
     // The term cannot be incremented. Only `quorate recover` can fix this.
     if (this.term === Number.MAX_SAFE_INTEGER) return false;
     if (isVoter(this.configuration, this.id)) return true;
@@ -207,6 +207,14 @@ export class Core {
   get hasJoined(): boolean {
     const { id, epoch, configurations, snapshot } = this;
     return epoch <= (snapshot?.index ?? 0) || configurations.includesMember({ id, epoch });
+  }
+
+  /**
+   * Whether this node has joined, and is not recovering. Otherwise it may not know the earlier
+   * votes and acknowledgements under its name, so it counts toward no quorum.
+   */
+  get isParticipating(): boolean {
+    return this.recovering === null && this.hasJoined;
   }
 
   /** On a leader, the timestamp for a new entry (monotonic). Otherwise, the newest known time. */

@@ -21,7 +21,7 @@ export interface ReadConfirmation {
 
 /** The confirmation for a request that leaves now. Null if this node may have forgotten a vote. */
 export function readConfirmation(core: Core): ReadConfirmation | null {
-  if (core.recovering !== null || core.isRolledBack || !core.hasJoined) return null;
+  if (core.isRolledBack || !core.isParticipating) return null;
   return { term: core.term, epoch: core.epoch, lastIndex: core.log.lastIndex };
 }
 

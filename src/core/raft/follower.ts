@@ -61,8 +61,7 @@ export function onHeartbeat(core: Core, m: MessageOf<"heartbeat">): void {
   learnCommit(core, m.commit);
   if (core.isRolledBack) return;
   const { recovering } = core;
-  if (recovering === null && core.hasJoined)
-    core.reply(m.from, { type: "heartbeatResponse", readSeq: m.readSeq });
+  if (core.isParticipating) core.reply(m.from, { type: "heartbeatResponse", readSeq: m.readSeq });
   else if (recovering?.requestIndex === null)
     core.reply(m.from, { type: "recoveryRequest", incarnation: recovering.request.incarnation });
   // This response only shows that the node is alive. Append responses report the real match index.
@@ -180,7 +179,7 @@ export function onVote(core: Core, m: MessageOf<"vote">): void {
   const mustWait = core.now < core.mayVoteAt && !m.isTransfer;
   const isFree = core.vote === null && core.leader === null && !mustWait;
   const mayGrant = core.vote === m.from || isFree;
-  if (core.recovering !== null || !core.hasJoined || !mayGrant || !isUpToDate(core, m)) {
+  if (!core.isParticipating || !mayGrant || !isUpToDate(core, m)) {
     return core.reply(m.from, { type: "voteResponse", granted: false });
   }
   if (core.vote === null) core.setHardState(core.term, m.from);
@@ -195,7 +194,7 @@ export function onVote(core: Core, m: MessageOf<"vote">): void {
  * after a restart, when it may have had one.
  */
 export function mayVote(core: Core, isTransfer: boolean): boolean {
-  if (core.recovering !== null || !core.hasJoined) return false;
+  if (!core.isParticipating) return false;
   if (isTransfer) return true;
   return !core.hasLiveLeader && core.now >= core.mayVoteAt;
 }
@@ -226,7 +225,7 @@ function conflicts(log: RaftLog, index: Index, term: Term): boolean {
 function acknowledge(core: Core, leader: NodeId, matchIndex: Index): void {
   core.verified = asIndex(Math.max(core.verified, matchIndex));
   commitToReadIndex(core);
-  const type = core.recovering === null && core.hasJoined ? "appended" : "appendedNonVoting";
+  const type = core.isParticipating ? "appended" : "appendedNonVoting";
   const watched = core.options.hasWatchers?.() === true && { hasWatchers: true };
   core.sendAfterPersist(leader, { type, matchIndex, ...watched });
 }

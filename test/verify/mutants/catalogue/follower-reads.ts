@@ -71,7 +71,7 @@ export const followerReads: readonly Mutation[] = [
   {
     id: "R17-recovering-counts",
     breaks: "A node that has lost its votes confirms the leader.",
-    edits: [{ file: rules, from: "core.recovering !== null || ", to: "" }],
+    edits: [{ file: rules, from: "!core.isParticipating", to: "!core.hasJoined" }],
   },
   {
     id: "R17-rolled-back-counts",
@@ -86,7 +86,7 @@ export const followerReads: readonly Mutation[] = [
   {
     id: "R17-joining-counts",
     breaks: "A node confirms the leader before it has joined.",
-    edits: [{ file: rules, from: " || !core.hasJoined", to: "" }],
+    edits: [{ file: rules, from: "!core.isParticipating", to: "core.recovering !== null" }],
   },
   {
     id: "R17-quarantined-counts",

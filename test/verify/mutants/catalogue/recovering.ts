@@ -14,7 +14,7 @@ export const recoveringNodes: readonly Mutation[] = [
     edits: [
       {
         file: follower,
-        from: "const type = core.recovering === null && core.hasJoined ?",
+        from: "const type = core.isParticipating ?",
         to: "const type = core.hasJoined ?",
       },
     ],
@@ -25,12 +25,12 @@ export const recoveringNodes: readonly Mutation[] = [
     edits: [
       {
         file: follower,
-        from: "core.recovering !== null || !core.hasJoined || !mayGrant",
+        from: "!core.isParticipating || !mayGrant",
         to: "!core.hasJoined || !mayGrant",
       },
       {
         file: follower,
-        from: "core.recovering !== null || !core.hasJoined) return false",
+        from: "!core.isParticipating) return false",
         to: "!core.hasJoined) return false",
       },
     ],
@@ -38,9 +38,7 @@ export const recoveringNodes: readonly Mutation[] = [
   {
     id: "M13-recovering-campaigns",
     breaks: "A recovering node campaigns.",
-    edits: [
-      { file: core, from: "this.recovering !== null || !this.hasJoined", to: "!this.hasJoined" },
-    ],
+    edits: [{ file: core, from: "!this.isParticipating", to: "!this.hasJoined" }],
   },
   {
     id: "M13-recovering-confirms-reads",
@@ -48,11 +46,10 @@ export const recoveringNodes: readonly Mutation[] = [
     edits: [
       {
         file: follower,
-        from: `if (recovering === null && core.hasJoined)
-    core.reply(m.from,`,
+        from: "if (core.isParticipating) core.reply(m.from,",
         to: `const { readSeq } = m;
   if (recovering !== null) core.reply(m.from, { type: "heartbeatResponse", readSeq });
-  if (recovering === null && core.hasJoined) core.reply(m.from,`,
+  if (core.isParticipating) core.reply(m.from,`,
       },
     ],
   },
