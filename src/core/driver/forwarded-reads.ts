@@ -34,6 +34,11 @@ export class ForwardedReads {
     this.#deps = deps;
   }
 
+  /** On the leader: the term for a response. */
+  get term(): Term {
+    return this.#deps.raft.core.term;
+  }
+
   /** On a follower: builds a request, which is valid only for the reads that have arrived. */
   request(mayLease: boolean): ReadIndexRequest {
     const { raft, isRetired } = this.#deps;

@@ -67,7 +67,7 @@ export function acceptRead(
     const respond: ReadDone = (index, proof) => {
       if (index === null) return resolve(refused(node, "not_leader"));
       node.forwardedReads.onGranted(from, index);
-      const { term } = node.status();
+      const { term } = node.forwardedReads;
       resolve({ type: "confirmed", term, index, byLease: proof === "lease" });
     };
     const confirmed = node.forwardedReads.confirm(from, request);
