@@ -479,10 +479,11 @@ export class RaftNode<Result> {
   private notifyChange(): void {
     const before = this.lastStatus;
     const { term, role, leader, recovering, isRolledBack } = this.deps.raft.core;
-    const isSame = before.term === term && before.role === role.kind && before.leader === leader;
-    const isTrusted =
+    const isSameLeadership =
+      before.term === term && before.role === role.kind && before.leader === leader;
+    const isSameRecovery =
       before.isRecovering === (recovering !== null) && before.isRolledBack === isRolledBack;
-    if (isSame && isTrusted) return;
+    if (isSameLeadership && isSameRecovery) return;
     this.lastStatus = this.status();
     this.deps.onChange(this.lastStatus, before);
   }

@@ -26,6 +26,7 @@ import { type Compatibility, NATIVE_BEHAVIOR } from "./compatibility.ts";
 import { portsWithTls, tlsSettingsProblem } from "./tls-settings.ts";
 import {
   flagOf,
+  type Setting,
   type SettingKey,
   settingKeys,
   settings,
@@ -345,21 +346,29 @@ function readFile({ path, text }: ConfigFile): ReadonlyMap<string, string> {
   const texts = new Map<string, string>();
   for (const [key, value] of Object.entries(content) as [string, unknown][]) {
     const line = () => `line ${lineAt(text, keyOffset(text, key))}`;
-    const placeholder = settingsByFlag.get(key)?.value;
-    if (placeholder === undefined) {
+    const setting = settingsByFlag.get(key);
+    if (setting === undefined) {
       const advice = `did you mean ${nearestName(key, settingsByFlag.keys())}?`;
       throw new ConfigError(`${path} has the unknown key "${key}" (${line()}): ${advice}`);
     }
-    const isList = Array.isArray(value) && placeholder.endsWith("…");
+    const isList = Array.isArray(value) && takesList(setting);
     if (value === null || (isList && value.length === 0)) continue;
     const items: readonly unknown[] = isList ? value : [value];
-    const types = ["string", "number", ...(placeholder === "bool" ? ["boolean"] : [])];
+    const types = ["string", "number", ...(setting.value === "bool" ? ["boolean"] : [])];
     if (!items.every((item) => types.includes(typeof item))) {
       throw new ConfigError(`"${key}" in ${path} must be text or a number (${line()})`);
     }
     texts.set(key, items.join(","));
   }
   return texts;
+}
+
+/**
+ * A setting declares a list by its placeholder, such as `url,…`. So the file accepts an array
+ * exactly where the help and the manual show a list.
+ */
+function takesList({ value }: Setting): boolean {
+  return value.endsWith(",…");
 }
 
 function keyOffset(json: string, key: string): number {

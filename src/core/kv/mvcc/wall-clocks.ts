@@ -32,6 +32,12 @@ interface JudgedClock extends WallClock {
 export const CLOCK_SKEW_MS = 1_000;
 /** How many logged clocks a wrong period may span, for its start to be found. */
 const LOOK_BACK = 16;
+/**
+ * An earlier clock agrees with the trusted one if they differ by less than this share of the
+ * suspected error. Correct offsets rise during each election, so they cannot be required to be
+ * equal. Any share well below a half keeps out the clocks that are nearer to the suspected one.
+ */
+const AGREEMENT_SHARE = 1 / 4;
 
 /**
  * The clock that a `time` command logs. It applies from the next millisecond on, because the last
@@ -95,7 +101,7 @@ function judge(logged: readonly WallClock[]): readonly JudgedClock[] {
     const distance = (other: WallClock): number => Math.abs(other.offset - trusted);
     const [agreeing] = logged
       .slice(Math.max(0, at - LOOK_BACK), at)
-      .filter((earlier) => distance(earlier) < Math.abs(error) / 4)
+      .filter((earlier) => distance(earlier) < Math.abs(error) * AGREEMENT_SHARE)
       .sort((one, other) => distance(one) - distance(other));
     const isWrong = Math.abs(error) > CLOCK_SKEW_MS && (error > 0 || agreeing !== undefined);
     if (!isWrong) trusted = offset;
