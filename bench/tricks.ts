@@ -1,19 +1,21 @@
 /**
  * Measures what the tricks of the bundle and of garbage collection gain, by building the program
- * without each: `node bench/tricks.ts start|memory|pause [ROUNDS]`. All times are CPU times.
+ * without each: `node bench/tricks.ts MODE [ROUNDS]`. All times are CPU times.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import autocannon from "autocannon";
 import type { Plugin } from "rolldown";
 import { bundle } from "../dev/build/bundle.ts";
 import { builtinsOnDemand } from "../dev/build/builtins-on-demand.ts";
-import { Cluster } from "../test/support/cluster.ts";
+import { Cluster, type Member } from "../test/support/cluster.ts";
 import { until } from "../test/support/until.ts";
 import { cpuSeconds } from "./child.ts";
 import { residentMiB } from "./cluster.ts";
 import { fill } from "./fill.ts";
+import { put } from "./load.ts";
 import { median } from "./median.ts";
 
 type Figures = Record<string, number>;
@@ -21,15 +23,20 @@ type Variants = Record<string, readonly Plugin[]>;
 
 const KEYS = 200_000;
 const REWRITES = 2;
+const REQUESTS = 10_000;
 
-/** Builds the program with other code in one of its functions for V8. */
-function replacing(from: RegExp, to: string, file = "garbage-collection.ts"): readonly Plugin[] {
+function replacement(from: RegExp, to: string, file: string): Plugin {
   const transform = (code: string, id: string): string | null => {
     if (!id.endsWith(`/${file}`)) return null;
     assert.match(code, from);
     return code.replace(from, to);
   };
-  return [builtinsOnDemand, { name: "variant", transform }];
+  return { name: "variant", transform };
+}
+
+/** Builds the program with other code in one of its functions for V8. */
+function replacing(from: RegExp, to: string, file = "garbage-collection.ts"): readonly Plugin[] {
+  return [builtinsOnDemand, replacement(from, to, file)];
 }
 
 const START: Variants = { shipped: [builtinsOnDemand], "with plain imports": [] };
@@ -52,7 +59,7 @@ function timing(collect: string): readonly Plugin[] {
     ${collect};
     setTimeout(() => {
       clearInterval(timer);
-      process.getBuiltinModule("fs").writeFileSync(process.argv[1] + ".pause", String(longest));
+      process.getBuiltinModule("fs").writeFileSync(process.argv[1] + ".figure", String(longest));
     }, 3000);
   });`;
   return replacing(/$/, listener);
@@ -62,6 +69,42 @@ const PAUSE: Variants = {
   shipped: timing("startCollection({ shrinksHeap: false })"),
   "blocking idle collection": timing("collectGarbage()"),
 };
+
+/** On SIGURG, the node saves how many bytes minor collections have promoted since the last one. */
+const COUNTING = replacing(
+  /$/,
+  `const profiler = new (process.getBuiltinModule("v8").GCProfiler)();
+  process.on("SIGURG", () => {
+    const oldBytes = ({ heapSpaceStatistics }) =>
+      heapSpaceStatistics.find(({ spaceName }) => spaceName === "old_space").spaceUsedSize;
+    const bytes = (profiler.stop()?.statistics ?? [])
+      .filter(({ gcType }) => gcType === "Scavenge")
+      .reduce((sum, it) => sum + Math.max(0, oldBytes(it.afterGC) - oldBytes(it.beforeGC)), 0);
+    profiler.start();
+    process.getBuiltinModule("fs").writeFileSync(process.argv[1] + ".figure", String(bytes));
+  });`,
+);
+
+const PROMOTION: Variants = {
+  shipped: COUNTING,
+  "without TransientMap": [
+    ...COUNTING,
+    replacement(/.+/s, "export const TransientMap = Map, TransientSet = Set;", "transient-map.ts"),
+  ],
+  "without HiddenField": [
+    ...COUNTING,
+    replacement(/.+/s, "export const HiddenField = WeakMap;", "hidden-field.ts"),
+  ],
+};
+
+/** Runs the variant's listener for SIGURG, and returns the number that it saves. */
+async function requestFigure(node: Member): Promise<number> {
+  const file = `${node.program}.figure`;
+  writeFileSync(file, "");
+  node.process.signal("SIGURG");
+  await until("the figure is saved", () => readFileSync(file).length > 0);
+  return Number(readFileSync(file, "utf8"));
+}
 
 async function post(url: string, body: object): Promise<{ revision: number }> {
   const headers = { "content-type": "application/json" };
@@ -101,15 +144,27 @@ async function measurePause({ members: [node] }: Cluster): Promise<Figures> {
       await post(`${node.url}/v1/txn`, { success: Array.from({ length: 100 }, put) });
     }
     await sleep(3_000);
-    const file = `${node.program}.pause`;
-    writeFileSync(file, "");
-    node.process.signal("SIGURG");
-    await until("the pause is saved", () => readFileSync(file).length > 0);
-    return Number(readFileSync(file, "utf8"));
+    return requestFigure(node);
   };
   return {
     "ms without TTLs": await pauseWith({}),
     "ms with TTLs": await pauseWith({ ttl: 3_600 }),
+  };
+}
+
+/** Writes over open connections, and then over a new connection for each write. */
+async function measurePromotion({ members: [node] }: Cluster): Promise<Figures> {
+  const promotedBytes = async (options: Partial<autocannon.Options>): Promise<number> => {
+    const load = { url: node.url, connections: 50, amount: REQUESTS, requests: [put()] };
+    const { errors, non2xx } = await autocannon({ ...load, ...options });
+    assert.equal(errors + non2xx, 0);
+    return (await requestFigure(node)) / REQUESTS;
+  };
+  // The first load warms the node up, and its signal starts the count.
+  await promotedBytes({});
+  return {
+    "bytes per write": await promotedBytes({}),
+    "bytes per connection": await promotedBytes({ reconnectRate: 1 }),
   };
 }
 
@@ -118,8 +173,9 @@ const chosen = {
   start: { builds: START, measure: measureStart },
   memory: { builds: MEMORY, measure: measureMemory },
   pause: { builds: PAUSE, measure: measurePause },
+  promotion: { builds: PROMOTION, measure: measurePromotion },
 }[mode];
-assert(chosen, "usage: tricks.ts start|memory|pause [ROUNDS]");
+assert(chosen, "usage: tricks.ts start|memory|pause|promotion [ROUNDS]");
 const parent = mkdtempSync(join(import.meta.dirname, "..", ".bench-"));
 
 async function run(program: string, measure: typeof measureStart): Promise<Figures> {
