@@ -231,7 +231,7 @@ function serviceOptions(
   return {
     limits: serviceLimits(
       config.electionMs,
-      serviceSettings(config),
+      serviceSettings(config, () => headroom.largestTotal),
       memoryLimits(config).pendingWrites,
     ),
     clientUrlOf: (id) => (id === name ? config.clientUrl : clientUrlOf(id)),
@@ -246,8 +246,10 @@ function serviceOptions(
 
 /** Returns a function that reports this node's storage capacity when the leader requests it. */
 function capacityOf(config: Config, headroom: Headroom): () => Quota {
-  const bytes = quotaBytes(config);
-  return () => ({ bytes, isDiskLow: headroom.isLow });
+  return () => ({
+    bytes: quotaBytes({ quotaBytes: config.quotaBytes, diskQuotaBytes: headroom.largestTotal }),
+    isDiskLow: headroom.isLow,
+  });
 }
 
 function updatePeers({ peers, opened: { node } }: NodeComponents): void {

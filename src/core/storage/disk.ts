@@ -24,6 +24,8 @@ export interface DiskSpace {
    */
   readonly freeOnDisk: number;
   readonly total: number;
+  /** Set if the file system reports no size. The numbers then assume a disk without a limit. */
+  readonly isUnknown?: boolean;
 }
 
 /** A file that is removed when the disk is full, to free its space: see headroom.ts. */

@@ -148,22 +148,37 @@ export function checkSameInode(path: string, { dev, ino }: Inode): Error | null 
  */
 const FILES_MIN = 16;
 
+const UNKNOWN_BYTES = 2 ** 50;
+
 /** Stands in if the system does not tell the space. Writes then wait when the disk is full. */
-const UNKNOWN_SPACE = { bavail: 2 ** 50, blocks: 2 ** 50, bsize: 1, frsize: 1, files: 0, ffree: 0 };
+const UNKNOWN_SPACE: DiskSpace = {
+  free: UNKNOWN_BYTES,
+  freeOnDisk: UNKNOWN_BYTES,
+  total: UNKNOWN_BYTES,
+  isUnknown: true,
+};
 
 /** Returns the disk space of a directory. `bytesMax` is its quota, or null if it has none. */
 export function diskSpaceOf(path: string, bytesMax: number | null): DiskSpace {
-  const { bavail, blocks, bsize, frsize, files, ffree } =
-    unlessRefused(() => statfsSync(path)) ?? UNKNOWN_SPACE;
+  const space = fileSystemSpaceOf(path);
+  if (bytesMax === null) return space;
+  const left = Math.max(0, bytesMax - bytesIn(path));
+  return { ...space, free: Math.min(space.free, left), total: Math.min(space.total, bytesMax) };
+}
+
+function fileSystemSpaceOf(path: string): DiskSpace {
+  const stats = unlessRefused(() => statfsSync(path));
+  if (stats === null) return UNKNOWN_SPACE;
+  const { bavail, blocks, bsize, frsize, files, ffree } = stats;
   // The counts are in file system fragments. Older versions of Node.js do not report the fragment
   // size.
   const unit = frsize || bsize;
+  const total = blocks * unit;
+  // ramfs, a tmpfs without a limit, and some FUSE drivers report no size.
+  if (total === 0) return UNKNOWN_SPACE;
   // Some file systems report 0, as they do not limit the number of files.
   const free = files > 0 && ffree < FILES_MIN ? 0 : bavail * unit;
-  const total = blocks * unit;
-  if (bytesMax === null) return { free, freeOnDisk: free, total };
-  const left = Math.max(0, bytesMax - bytesIn(path));
-  return { free: Math.min(free, left), freeOnDisk: free, total: Math.min(total, bytesMax) };
+  return { free, freeOnDisk: free, total };
 }
 
 function bytesIn(path: string): number {

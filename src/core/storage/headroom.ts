@@ -48,6 +48,7 @@ export class Headroom {
   private fitsSnapshot = true;
   private wasteful = false;
   private last: DiskSpace = { free: 0, freeOnDisk: 0, total: 0 };
+  private largestKnownTotal: number | null = null;
   private neededBytes = 0;
   private filesBytes = 0;
 
@@ -63,6 +64,14 @@ export class Headroom {
   /** The disk space at the last check. */
   get space(): DiskSpace {
     return this.last;
+  }
+
+  /**
+   * The largest size that the disk has reported. Volumes in a shared pool shrink when a neighbor
+   * writes, which must not lower the quota of the whole cluster. `isLow` covers that case.
+   */
+  get largestTotal(): number {
+    return this.largestKnownTotal ?? this.last.total;
   }
 
   /** The free bytes needed to clear `isLow`. */
@@ -99,6 +108,9 @@ export class Headroom {
   check(): void {
     const { disk, wal, snapshots, state } = this.deps;
     this.last = disk.space();
+    if (!this.last.isUnknown) {
+      this.largestKnownTotal = Math.max(this.largestKnownTotal ?? 0, this.last.total);
+    }
     // Retained segments count as free space, because they are removed before the disk fills up.
     const retained = wal.retainedBytes(snapshots.releasable);
     const [free, freeOnDisk] = [this.last.free + retained, this.last.freeOnDisk + retained];

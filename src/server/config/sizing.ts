@@ -12,6 +12,7 @@ import {
 } from "./memory.ts";
 import { machineMemoryBytes } from "../process/heap-limit.ts";
 import type { SnapshotLimits } from "../../core/driver/snapshots.ts";
+import type { Retention } from "../../core/kv/mvcc/retention.ts";
 import type { RaftOptions } from "../../core/raft/options.ts";
 import type { Configuration } from "../../core/raft/types.ts";
 import type { DiskSpace } from "../../core/storage/disk.ts";
@@ -121,6 +122,7 @@ function memoryRemedy(neededBytes: number): string {
 
 /**
  * Caps `snapshotBytes` to fit the memory and the disk, and sets the disk quota to the disk size.
+ * The limits of the log derive from these, and stay until the next start.
  */
 export function fitToResources(config: Config, { total }: DiskSpace): Config {
   const most = Math.min(memoryLimits(config).log * LOG_SHARE, total * DISK_SHARE);
@@ -128,15 +130,26 @@ export function fitToResources(config: Config, { total }: DiskSpace): Config {
   return { ...config, snapshotBytes, diskQuotaBytes: total };
 }
 
-/** Derives the settings of the KV service. History is capped to leave disk space for the data. */
-export function serviceSettings(config: Config) {
-  const { diskQuotaBytes, historySeconds, keepsSmallHistory, valueBytes, clientRequests } = config;
-  const diskBytes = diskQuotaBytes ?? UNLIMITED;
-  const bytesMax = Math.floor(diskBytes * HISTORY_DISK_SHARE);
-  const scarceBytesMax = Math.min(SCARCE_HISTORY_BYTES_MAX, Math.floor(diskBytes * DISK_SHARE));
-  const ageMs = historySeconds * 1_000;
+/** History is capped to leave disk space for the data. The caps follow the size of the disk. */
+function retentionOf(config: Config, diskBytes: () => number): Retention | null {
+  if (config.historySeconds === 0) return null;
   return {
-    retention: ageMs === 0 ? null : { ageMs, bytesMax, scarceBytesMax, keepsSmallHistory },
+    ageMs: config.historySeconds * 1_000,
+    keepsSmallHistory: config.keepsSmallHistory,
+    get bytesMax(): number {
+      return Math.floor(diskBytes() * HISTORY_DISK_SHARE);
+    },
+    get scarceBytesMax(): number {
+      return Math.min(SCARCE_HISTORY_BYTES_MAX, Math.floor(diskBytes() * DISK_SHARE));
+    },
+  };
+}
+
+/** Derives the settings of the KV service. */
+export function serviceSettings(config: Config, diskBytes: () => number) {
+  const { valueBytes, clientRequests } = config;
+  return {
+    retention: retentionOf(config, diskBytes),
     autoCompaction: config.autoCompaction,
     isQuotaSet: config.quotaBytes !== null,
     quotaCountsLikeEtcd: config.quotaCountsLikeEtcd,

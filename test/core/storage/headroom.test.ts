@@ -56,6 +56,22 @@ test("the reserve file is created at the first check, and recreated after it was
   expect(rig.disk.list()).toContain(RESERVE_FILE);
 });
 
+const UNKNOWN = 2 ** 50;
+
+test.for([
+  ["follows a disk that grows", [1e5, 3e5], 3e5],
+  ["stays while the size varies below it", [3e5, 1e5, 2e5], 3e5],
+  ["stays while the size is unknown", [1e5, UNKNOWN], 1e5],
+  ["sets no limit until a size is known", [UNKNOWN], UNKNOWN],
+  ["is the first size that is known", [UNKNOWN, 1e5], 1e5],
+] as const)("the largest size %s", ([, totals, largest]) => {
+  for (const total of totals) {
+    rig.disk.space = () => ({ free: 0, freeOnDisk: 0, total, isUnknown: total === UNKNOWN });
+    headroom.check();
+  }
+  expect(headroom.largestTotal).toBe(largest);
+});
+
 test("the reserve file resists compression and block deduplication", () => {
   const [bytes, blockBytes] = [3 * 1024 * 1024, 4096];
   rig.disk.resize(32 * bytes);

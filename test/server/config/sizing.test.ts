@@ -27,7 +27,7 @@ test("the default quota is a quarter of a small disk, and an explicit quota over
 });
 
 test("recent history is kept while under the quota, unless a disk is nearly full", () => {
-  const { retention } = serviceSettings({ diskQuotaBytes: 100e9, historySeconds: 300 });
+  const { retention } = serviceSettings({ historySeconds: 300 }, () => 100e9);
   expect(retention.bytesMax).toBeGreaterThanOrEqual(100e9 / 8);
   const store = new KvStore();
   apply(store, put("a", "1"), put("a", "2"), put("a", "3"));
@@ -38,6 +38,14 @@ test("recent history is kept while under the quota, unless a disk is nearly full
   expect(due()).toBe(null);
   apply(store, { type: "quota", bytes: 1e9, isDiskLow: true });
   expect(due()).toBe(4);
+});
+
+test("the limits of the history follow the size of the disk", () => {
+  let diskBytes = 32e6;
+  const { retention } = serviceSettings({ historySeconds: 300 }, () => diskBytes);
+  expect(retention).toMatchObject({ bytesMax: 4e6, scarceBytesMax: 1e6 });
+  diskBytes = 320e6;
+  expect(retention).toMatchObject({ bytesMax: 40e6, scarceBytesMax: 10e6 });
 });
 
 test("too little memory causes a warning that names the minimum", () => {
