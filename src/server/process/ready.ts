@@ -12,8 +12,9 @@ export function announceReady(isReady: () => boolean, log: Log, jobs: Jobs): voi
   const job = jobs.every("the wait for readiness", CHECK_MS, () => {
     if (!isReady()) return;
     job.cancel();
-    // etcd's log line, which installers and test harnesses wait for.
-    log.info("ready to serve client requests");
+    // etcd's log line, which installers and test harnesses wait for. Testcontainers waits for
+    // the status, which etcd logs in another line.
+    log.info({ status: "SERVING" }, "ready to serve client requests");
     notifySystemd("serving", log);
   });
 }

@@ -29,6 +29,8 @@ async function start(folder: string, args: readonly string[], env = {}) {
     if (child.exitCode !== null) throw new Error(log);
     return log.includes("ready to serve client requests");
   });
+  // Testcontainers waits for this text.
+  expect(log).toContain('"status":"SERVING"');
   const stop = async () => {
     child.kill();
     expect((await once(child, "exit"))[0]).toBe(0);
