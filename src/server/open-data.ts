@@ -73,6 +73,7 @@ export function openDisk(
     },
     bytesMax: config.diskQuotaBytes,
     onFull: warnOfFullDisk(log),
+    onNotPrivate: (what) => log.warn(what),
   });
 }
 

@@ -54,6 +54,8 @@ export interface NodeDiskOptions {
    * a full disk is a failure.
    */
   readonly onFull?: (what: string) => void;
+  /** Called with a message for the operator if the mode of the directory cannot be changed. */
+  readonly onNotPrivate?: (what: string) => void;
 }
 
 interface FileWrite {
@@ -75,7 +77,7 @@ const DISK_FULL_RETRY_MS = 500;
 export async function openNodeDisk(options: NodeDiskOptions): Promise<NodeDisk> {
   const path = resolve(options.path);
   try {
-    makePrivate(path);
+    makePrivate(path, options.onNotPrivate);
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     const isFile = code === "EEXIST" || code === "ENOTDIR";

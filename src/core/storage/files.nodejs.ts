@@ -4,15 +4,18 @@ import {
   chmodSync,
   closeSync,
   constants,
+  fstatSync,
   fsyncSync,
   mkdirSync,
   openSync,
   read,
   readdirSync,
   readSync,
+  rmSync,
   type Stats,
   statfsSync,
   statSync,
+  writeFileSync,
   writev,
 } from "node:fs";
 import { dirname, join } from "node:path";
@@ -26,14 +29,48 @@ type Failure = Error | null;
  * to another user, its mode stays, as container platforms give access to a group. Throws if this
  * process cannot use the directory.
  */
-export function makePrivate(path: string): void {
+export function makePrivate(path: string, warn?: (line: string) => void): void {
   const first = mkdirSync(path, { recursive: true, mode: 0o700 });
   for (let made = path; first !== undefined && made.length >= first.length; made = dirname(made)) {
     syncPath(dirname(made));
   }
   const { mode, uid } = statSync(path);
-  if ((mode & 0o077) !== 0 && uid === process.getuid?.()) chmodSync(path, 0o700);
+  try {
+    if ((mode & 0o077) !== 0 && uid === process.getuid?.()) chmodSync(path, 0o700);
+  } catch (error) {
+    // Some shared folders have a fixed mode.
+    const { code } = error as NodeJS.ErrnoException;
+    warn?.(
+      `${path} has mode 0${(mode & 0o777).toString(8)}, which cannot be changed to 0700 ` +
+        `(${code}): other users may have access to the data`,
+    );
+  }
   accessSync(path, constants.R_OK | constants.W_OK | constants.X_OK);
+}
+
+const COPY_CHUNK_BYTES = 1024 * 1024;
+
+/** Unlike `copyFileSync`, this needs neither chmod nor chown, which some folders refuse. */
+export function copyContents(from: string, to: string): void {
+  const source = openSync(from, "r");
+  try {
+    const { mode, size } = fstatSync(source);
+    // An existing file would keep its mode.
+    rmSync(to, { force: true });
+    const target = openSync(to, "wx", mode & 0o777);
+    try {
+      for (let offset = 0; offset < size; offset += COPY_CHUNK_BYTES) {
+        writeFileSync(target, readRangeSync(source, { offset, length: COPY_CHUNK_BYTES }));
+      }
+    } catch (error) {
+      rmSync(to, { force: true });
+      throw error;
+    } finally {
+      closeSync(target);
+    }
+  } finally {
+    closeSync(source);
+  }
 }
 
 /** Makes a file, or the entries of a directory, durable. Blocks until then. */

@@ -1,14 +1,8 @@
 /** Self-signed certificates for `--auto-tls`. They provide encryption, but no authentication. */
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import {
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  renameSync,
-  writeFileSync,
-} from "node:fs";
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { copyContents } from "../../core/storage/files.nodejs.ts";
 import { urlHostname, isValidForAnyHost } from "../../lib/tls.nodejs.ts";
 import type { Config } from "../config/config.ts";
 import { asAddress } from "../config/values.ts";
@@ -114,7 +108,7 @@ async function create(
   writeFileSync(`${files.cert}.tmp`, certificate);
   const paths = [files.key, files.cert];
   for (const path of paths.filter(existsSync))
-    copyFileSync(path, join(dirname(path), `old-${basename(path)}`));
+    copyContents(path, join(dirname(path), `old-${basename(path)}`));
   for (const path of paths) renameSync(`${path}.tmp`, path);
   if (mayBeTrusted) log.warn(`replaced ${files.cert}: clients that trust it need the new file`);
 }

@@ -1,4 +1,5 @@
 /** Nodes and commands where the system refuses calls, or where Node.js has changed inside. */
+import { chmodSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { CliProcess } from "../../cli/run.ts";
@@ -33,9 +34,13 @@ const SANDBOX = preload(`
 
 const SMALL_HEAP = "--max-old-space-size=256 --max-semi-space-size=1";
 
-async function serve(env: Record<string, string>, more: readonly string[] = []) {
+async function serve(
+  env: Record<string, string>,
+  more: readonly string[] = [],
+  dataDir = temporaryFolder(),
+) {
   const [client, peer] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
-  const flags = ["--data-dir", temporaryFolder(), "--client-listen", client, "--peer-listen", peer];
+  const flags = ["--data-dir", dataDir, "--client-listen", client, "--peer-listen", peer];
   const node = new CliProcess(["serve", ...flags, ...more], { env });
   onTestFinished(() => node.signal("SIGKILL"));
   return { node, url: `http://${client}` };
@@ -64,6 +69,18 @@ test("a node and commands work although the system refuses all that is optional"
   }
   node.signal("SIGTERM");
   expect((await node.ended).code).toBe(0);
+});
+
+test("a node warns once, and serves, in a folder that refuses chmod", async () => {
+  const env = preload(`import fs from "node:fs";
+    import { syncBuiltinESMExports } from "node:module";
+    fs.chmodSync = () => { throw Object.assign(new Error("refused"), { code: "EPERM" }); };
+    syncBuiltinESMExports();`);
+  const folder = temporaryFolder();
+  chmodSync(folder, 0o777);
+  const { node } = await serve(env, [], folder);
+  await whenReady(node);
+  expect(node.stdout.match(/has mode 0777, which cannot be changed/g)).toHaveLength(1);
 });
 
 test("a relative path in a removed working directory is refused in one line", async () => {

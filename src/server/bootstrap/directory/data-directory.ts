@@ -94,7 +94,7 @@ async function decideAndRepair(options: PrepareOptions): Promise<DataDirectory> 
     if (contents.foreignFile !== null && action !== "convert") {
       log.warn(`${foreignFileMessage(dataDir, contents.foreignFile)}, which is ignored`);
     }
-    makePrivate(resolve(dataDir));
+    makePrivate(resolve(dataDir), (line) => log.warn(line));
     return { path: paths.quorate, action };
   }
   throw new StorageError(`${dataDir} keeps changing: stop the other process that uses it`);

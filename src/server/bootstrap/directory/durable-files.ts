@@ -1,7 +1,7 @@
 /** File operations that are durable when they return. Tests wrap them to simulate crashes. */
-import { copyFileSync, existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { syncPath } from "../../../core/storage/files.nodejs.ts";
+import { copyContents, syncPath } from "../../../core/storage/files.nodejs.ts";
 
 export interface DurableFiles {
   /** Does nothing if the directory exists. Its parent must exist. */
@@ -24,7 +24,7 @@ export const durableFiles: DurableFiles = {
     sync(path, dirname(path));
   },
   copy(from, to) {
-    copyFileSync(from, to);
+    copyContents(from, to);
     sync(to, dirname(to));
   },
   rename(from, to) {

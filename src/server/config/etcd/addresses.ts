@@ -58,9 +58,14 @@ function listenText(url: string): string {
   return url.replace(/\/\/(0\.0\.0\.0)?:/, `//${allAddresses()}:`);
 }
 
-/** The wildcard address. In Go, 0.0.0.0 also listens on IPv6. */
+/**
+ * The wildcard address. In Go, 0.0.0.0 also listens on IPv6. A sandbox without netlink hides the
+ * machine's addresses. `::` is safe then, because its listener falls back to IPv4.
+ */
 function allAddresses(): string {
-  return ownAddresses().some(({ family }) => family === "IPv6") ? "[::]" : "0.0.0.0";
+  const own = ownAddresses();
+  const mayHaveIpv6 = own.length === 0 || own.some(({ family }) => family === "IPv6");
+  return mayHaveIpv6 ? "[::]" : "0.0.0.0";
 }
 
 function ownAddresses() {
