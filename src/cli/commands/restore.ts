@@ -41,7 +41,7 @@ export function addRestoreCommand(program: Command): void {
       "<file>",
       "a backup, an etcd snapshot, a --backup-to location, or - for standard input",
     );
-  addSettings(command, ["name", "data-dir", "initial-cluster", "peer-url"])
+  addSettings(command, ["name", "data-dir", "initial-cluster", "initial-cluster-token", "peer-url"])
     .option("--keep-revisions", "keep the backup's revision and history; restart all clients")
     .option("--to <time|revision|latest>", "replay the log archive up to there", readRestorePoint)
     .option("--dry-run", "read and replay everything, but write nothing")

@@ -31,6 +31,14 @@ function configOf(name: string) {
   return { name: id, dataDir: join(folder, name), peerUrl, initialCluster: MEMBERS };
 }
 
+test("a new cluster token gives a second restore of a file another cluster id", async () => {
+  const clusterOf = async (name: string, initialClusterToken: string | null) =>
+    (await restore(backup.file, { ...configOf(name), initialClusterToken })).cluster;
+  const second = await clusterOf("n1", "second");
+  expect(await clusterOf("n2", "second")).toBe(second);
+  expect(await clusterOf("n3", null)).not.toBe(second);
+});
+
 test("a restored member has the whole state, and belongs to a new cluster", async () => {
   const config = configOf("n1");
   const { store } = backup;
