@@ -70,6 +70,12 @@
       ansible.builtin.apt:
         deb: /var/cache/quorate-etcd.deb
 
+    - name: Check that no later drop-in sets MemoryDenyWriteExecute, under which Quorate aborts
+      ansible.builtin.command: systemctl show etcd -p MemoryDenyWriteExecute
+      register: unit
+      changed_when: false
+      failed_when: unit.stdout != "MemoryDenyWriteExecute=no"
+
     - name: Restart all members, without waiting for health
       ansible.builtin.systemd:
         name: etcd

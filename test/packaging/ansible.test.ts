@@ -15,3 +15,8 @@ test("no block lets other members continue after one has failed", () => {
   expect(play.any_errors_fatal).toBe(true);
   expect(play.tasks.filter((task) => "block" in task)).toEqual([]);
 });
+
+test("the unit is checked with the package's drop-in, before any member restarts", () => {
+  const inOrder = /cache\/quorate-etcd\.deb.*MemoryDenyWriteExecute=no.*"restarted"/;
+  expect(JSON.stringify(play.tasks)).toMatch(inOrder);
+});

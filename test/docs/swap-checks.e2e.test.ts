@@ -1,0 +1,100 @@
+/** Runs the checks of scripts and units that docs/ETCD.md asks for before a swap. */
+import { spawnSync } from "node:child_process";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { describe, expect, test } from "vitest";
+import {
+  memberPathsOf,
+  retireEtcdData,
+} from "../../src/server/bootstrap/directory/member-directory.ts";
+import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { blocksOf, sectionOf, stepsOf, textOf } from "./manual.ts";
+
+const GUIDE = textOf("docs/ETCD.md");
+const DROP_IN = textOf("deploy/systemd/etcd-override.conf");
+
+function folderWith(files: Record<string, string>): string {
+  const folder = temporaryFolder();
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(folder, path)), { recursive: true });
+    writeFileSync(join(folder, path), text);
+  }
+  return folder;
+}
+
+function sh(cwd: string, script: string) {
+  return spawnSync("sh", ["-c", script], { cwd, encoding: "utf8" });
+}
+
+describe("the check of scripts", () => {
+  const [search, searchNamespace, hasData] = blocksOf(sectionOf(GUIDE, "Check the scripts"), "sh");
+  const searchHere = search.replaceAll(" /", " ./");
+
+  /** Whether a script's test finds data in an empty directory, under etcd, and after a swap. */
+  function resultsOf(line: string): boolean[] {
+    const passes = (folder: string) => sh(folder, `DATA_DIR=. MEMBER=member; ${line}`).status === 0;
+    const folder = folderWith({ "member/snap/db": "data", "member/wal/0-0.wal": "log" });
+    const before = passes(folder);
+    retireEtcdData(memberPathsOf(folder));
+    return [passes(temporaryFolder()), before, passes(folder)];
+  }
+
+  test.for([
+    "[ -f $DATA_DIR/member/snap/db ]",
+    '[ -d "$DATA_DIR/member"/snap ]',
+    "[ -d $DATA_DIR/member/wal ]",
+    "[ -s $MEMBER/snap/db ]",
+    "[ -d $MEMBER/wal ]",
+    "ls $MEMBER/*/*.wal",
+  ])("finds %s, which takes a swapped member for empty", (line) => {
+    expect(resultsOf(line)).toEqual([false, true, false]);
+    const machine = folderWith({
+      "usr/local/bin/start-etcd": line,
+      "etc/cron.daily/etcd":
+        "[ -d /var/lib/etcd/member ] && etcdctl snapshot save /srv/snapshot.db",
+    });
+    expect(sh(machine, searchHere).stdout).toBe("./usr/local/bin/start-etcd\n");
+    const cluster = folderWith({ objects: `data:\n  init.sh: |\n    ${line}\n` });
+    const script = ["kubectl() { cat objects; }", searchHere, searchNamespace].join("\n");
+    expect(sh(cluster, script).stdout.trim()).toBe(line);
+  });
+
+  test("offers a test that finds the data of both programs", () => {
+    expect(resultsOf(hasData)).toEqual([false, true, true]);
+  });
+});
+
+test("the guide shows the drop-in of the package", () => {
+  expect(blocksOf(GUIDE, "ini")).toEqual([DROP_IN.replace(/^#.*\n/gm, "").trim()]);
+});
+
+const hasSystemd = spawnSync("systemd-analyze", ["--version"]).status === 0;
+
+describe.skipIf(!hasSystemd)("the check of the unit", () => {
+  const [{ command, output }] = stepsOf(blocksOf(sectionOf(GUIDE, "Check the unit"), "console")[0]);
+  const hardening = "[Service]\nMemoryDenyWriteExecute=yes\n";
+
+  /** `systemctl show` needs a running systemd, so this has systemd load the unit offline. */
+  function shownWith(dropIns: Record<string, string>): string {
+    const folder = folderWith({
+      "etcd.service": `${hardening}Type=notify\nExecStart=/bin/true\n`,
+      ...dropIns,
+    });
+    const { stdout } = sh(folder, "SYSTEMD_LOG_LEVEL=debug systemd-analyze verify ./etcd.service");
+    const names = [...command.matchAll(/-p (\w+)/g)].map(([, name]) => name);
+    return names.map((name) => `${name}=${stdout.match(`${name}: (.*)`)?.[1]}`).join("\n");
+  }
+
+  test("fails for a hardened unit, and passes with the drop-in", () => {
+    expect(shownWith({})).toBe("NotifyAccess=main\nMemoryDenyWriteExecute=yes");
+    expect(shownWith({ "etcd.service.d/quorate.conf": DROP_IN })).toBe(output);
+  });
+
+  test("finds a later drop-in that hardens the unit again", () => {
+    const shown = shownWith({
+      "etcd.service.d/quorate.conf": DROP_IN,
+      "etcd.service.d/security.conf": hardening,
+    });
+    expect(shown).toContain("MemoryDenyWriteExecute=yes");
+  });
+});
