@@ -1,8 +1,7 @@
 /** Self-signed certificates for `--auto-tls`. They provide encryption, but no authentication. */
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { copyContents } from "../../core/storage/files.nodejs.ts";
 import { urlHostname, isValidForAnyHost } from "../../lib/tls.nodejs.ts";
 import type { Config } from "../config/config.ts";
 import { asAddress } from "../config/values.ts";
@@ -107,8 +106,11 @@ async function create(
   writeFileSync(`${files.key}.tmp`, key, { mode: 0o600 });
   writeFileSync(`${files.cert}.tmp`, certificate);
   const paths = [files.key, files.cert];
-  for (const path of paths.filter(existsSync))
-    copyContents(path, join(dirname(path), `old-${basename(path)}`));
+  for (const path of paths.filter(existsSync)) {
+    // `copyFileSync` needs chmod, which some folders refuse.
+    const old = join(dirname(path), `old-${basename(path)}`);
+    writeFileSync(old, readFileSync(path), { mode: statSync(path).mode });
+  }
   for (const path of paths) renameSync(`${path}.tmp`, path);
   if (mayBeTrusted) log.warn(`replaced ${files.cert}: clients that trust it need the new file`);
 }
