@@ -98,6 +98,9 @@ describe.skipIf(browserPath === null)("the console", () => {
     await expectHidden(".view");
     await ui.page.getByRole("link", { name: "Text" }).click();
     await ui.shows("s3cret-2", ".view");
+    await ui.page.getByLabel("Hide values").uncheck();
+    await ui.page.getByLabel("Hide values").check();
+    await expectHidden(".view .empty");
     await ui.page.getByRole("link", { name: "History" }).click();
     await expectHidden(".view td");
 

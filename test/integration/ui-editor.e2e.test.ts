@@ -37,13 +37,15 @@ describe.skipIf(browserPath === null)("the editor", () => {
         ["object", '\ufeff{"a":1}', BAD_JSON],
         ["new.yml", null, BAD_YAML],
         ["mapping", "# settings\na: 1\n", BAD_YAML],
+        ["emptied.yaml", "a: 1\n", ["\n", "expected a mapping or a list"]],
         ["long", "[]", [`[\n"${"x".repeat(100_000)}",\nnope]`, "Invalid JSON in line 3"]],
       ]) {
         const [key, before] = [[way, name].join("/"), writes()];
         await edit(key, present);
         await enter(text);
-        if (way === "loaded") await ui.shows(message, ".problem");
-        await ui.click("Text");
+        await ui.shows(message, ".problem");
+        if (key.includes(".")) await ui.click("Text");
+        await ui.page.locator(".cm-content").focus();
         await ui.page.keyboard.press("ControlOrMeta+s");
         await ui.shows(message, ".problem");
         await ui.button("Save").click({ force: true });
@@ -75,7 +77,14 @@ describe.skipIf(browserPath === null)("the editor", () => {
       await ui.type("{ a: b: c");
       await ui.save();
     }
+    await edit("motd", "Note: closed\n");
+    await ui.type("Note: closed\nBack on Monday\n");
+    await ui.click("Text");
+    await ui.save();
     await edit("plain", "text");
+    await ui.click("JSON");
+    await load(BAD_JSON[0]);
+    await ui.shows(BAD_JSON[1], ".problem");
     await load(BAD_YAML[0], "values.yaml");
     await ui.shows(BAD_YAML[1], ".problem");
   });
@@ -110,13 +119,22 @@ describe.skipIf(browserPath === null)("the editor", () => {
     await saved();
     expect((await read("app.yaml")).version).toBe(2);
     await keyboard.type(":");
+    await keyboard.press("ControlOrMeta+s");
+    await ui.shows("Invalid YAML in line 346", ".problem");
     await capture(ui, "invalid");
     await keyboard.press("Backspace");
 
     await api("PUT", "/v1/kv/app.yaml", { value: "theirs: 1\n" });
     await ui.click("Keep my draft");
-    await ui.save();
+    await keyboard.press("ControlOrMeta+s");
+    await saved();
     expect((await read("app.yaml")).value).toContain(": 34500\n");
+
+    // Each save restarts a TTL, even if nothing else has changed.
+    await ui.fill("TTL in seconds", "600");
+    await keyboard.press("ControlOrMeta+s");
+    await ui.save();
+    expect((await read("app.yaml")).version).toBe(6);
     expect(ui.errors).toEqual([]);
   });
 

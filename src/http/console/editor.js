@@ -73,7 +73,7 @@ export function Editor({ draft }) {
   return html`
     <${PaneHead} note=${draft.key === null ? "New key" : "Editing"} />
     <form class="editor" onSubmit=${submit} onKeyDown=${onKeyDown}>
-      ${isStale && html`<${Conflict} draft=${draft} item=${item} />`}
+      ${isStale && html`<${Conflict} draft=${draft} item=${item} editor=${editor} />`}
       ${draft.key === null && html`<${Name} draft=${draft} />`}
       <${Toolbar} draft=${draft} syntax=${syntax} editor=${editor} onError=${onError} />
       <${CodeField} key=${format} text=${draft.text} format=${format} onInput=${onEdit}
@@ -115,10 +115,12 @@ function askToSaveInvalid(error, proceed) {
 async function save(draft, { staysOpen, format }) {
   const key = draftKey(draft);
   if (key === "") throw new Error("Enter a key.");
-  const transaction = guardedTxn([draftToChange(draft)]);
+  const wanted = draftToChange(draft);
+  const transaction = guardedTxn([wanted]);
   const refusal = sizeError(transaction);
   if (refusal !== null) throw new Error(refusal);
-  const isSaved = draft.savedAt === draft.revision && !isModified(draft);
+  const restartsTtl = typeof wanted.ttl === "number";
+  const isSaved = draft.savedAt === draft.revision && !isModified(draft) && !restartsTtl;
   const revision = isSaved ? draft.revision : await commit(transaction);
   if (revision === null) {
     // For an existing key, the editor shows the conflict once the key has been read again.
@@ -134,11 +136,12 @@ async function save(draft, { staysOpen, format }) {
   return undefined;
 }
 
-function Conflict({ draft, item }) {
+function Conflict({ draft, item, editor }) {
   const what = item === null ? "was deleted" : `was changed at revision ${withTime(item.revision)}`;
   const accept = () => {
     const keepsExpiry = draft.keepsExpiry && Boolean(item?.expiresAt);
     update({ revision: item?.revision ?? 0, keepsExpiry });
+    editor.current?.focus();
   };
   return html`
     <div class="banner warning" role="alert">
@@ -184,8 +187,10 @@ function Toolbar({ draft, syntax, editor, onError }) {
   };
   const replace = (name, value) => {
     const { format, text } = editorContent(value);
-    const ofFile = syntax.required === null ? (syntaxOfName(name) ?? syntaxOfValue(value)) : null;
-    update({ text, format: format ?? ofFile });
+    // A file can switch the check on, but never off.
+    const checked = ["json", "yaml"].includes(syntax.format) ? syntax.format : syntax.expected;
+    const ofFile = syntaxOfName(name) ?? syntaxOfValue(value);
+    update({ text, format: format ?? (syntax.expected ? checked : (ofFile ?? checked)) });
     syntax.reveal(text);
   };
   const find = () => editor.current.openSearch();

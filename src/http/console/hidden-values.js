@@ -1,5 +1,6 @@
 /** The switch that hides values until the user opens one. The browser remembers it. */
 import { html } from "./html.js";
+import { navigate } from "./router.js";
 import { parseRoute, routeToHash } from "./routes.js";
 import { change, state } from "./store.js";
 
@@ -30,9 +31,14 @@ export function sameViewAt(origin) {
 }
 
 export function HideValues() {
+  const toggle = ({ target }) => {
+    const { route, draft } = state;
+    setHidden(target.checked);
+    const showsValue = route.key !== null && route.view !== "history" && draft === null;
+    if (target.checked && showsValue) navigate(routeToHash({ ...route, view: null }));
+  };
   return html`<label class="check hide-values">
-    <input type="checkbox" checked=${state.hidesValues}
-      onChange=${({ target }) => setHidden(target.checked)} />Hide values
+    <input type="checkbox" checked=${state.hidesValues} onChange=${toggle} />Hide values
   </label>`;
 }
 

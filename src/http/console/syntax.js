@@ -1,5 +1,5 @@
 /** Decides whether a draft must be JSON or YAML, and checks it. */
-import { useMemo, useState } from "./html.js";
+import { useEffect, useMemo, useState } from "./html.js";
 import { decodeUtf8 } from "./bytes.js";
 import { codeEditor } from "./code-field.js";
 import { draftKey, draftValue, FORMATS } from "./draft.js";
@@ -7,28 +7,38 @@ import { normalizeLineEndings } from "./exact-text.js";
 import { jsonProblem } from "./json-problem.js";
 import { looksLikeJson } from "./json-tree.js";
 
-/** A longer text takes too long to check after each key press. */
-const QUICK_CHARS_MAX = 100_000;
+/** A draft is checked after this pause in typing. */
+const PAUSE_MS = 300;
+/** Longer YAML takes too long to check at each pause. */
+const YAML_CHARS_MAX = 100_000;
 /** The first line of a YAML document, list or mapping. */
 const YAML_START = /^(?:%YAML|---|-|[^\s:]+:)(?:\s|$)/;
 
 /**
- * Returns the `format` to show, the syntax that the key requires, and the draft's syntax error.
- * The error of a long text is shown only after `reveal(text)`.
+ * Returns the `format` to show, the syntax that is `expected` of the key, and the draft's syntax
+ * error. The error is shown after a pause in typing, or after `reveal(text)`.
  */
 export function useSyntax(draft, isReadable) {
   const { text, initial } = draft;
   const [revealed, reveal] = useState(null);
+  const ofName = syntaxOfName(draftKey(draft));
   const ofValue = useMemo(() => syntaxOfValue(initial.value), [initial.value, codeEditor]);
-  const required = syntaxOfName(draftKey(draft)) ?? ofValue;
-  const format = draft.format ?? required ?? "text";
+  const expected = ofName ?? ofValue;
+  const format = draft.format ?? expected ?? "text";
+  // The syntax of the present value is only a guess, so the user can choose another.
+  const syntax = ofName ?? (format === "hex" ? ofValue : format);
   const check = useMemo(() => {
     let found = null;
-    return () => (found ??= { error: syntaxError(draft, required ?? format) }).error;
-  }, [text, required, format, codeEditor]);
-  const isQuick = text !== "" && text.length <= QUICK_CHARS_MAX && codeEditor !== undefined;
-  const error = isReadable && (isQuick || text === revealed) ? check() : null;
-  return { format, required, error, check, reveal };
+    const rules = { syntax, needsCollection: ofValue !== null };
+    return () => (found ??= { error: syntaxError(draft, rules) }).error;
+  }, [text, syntax, format, ofValue, codeEditor]);
+  useEffect(() => {
+    if (text === "" || (syntax === "yaml" && text.length > YAML_CHARS_MAX)) return undefined;
+    const timer = setTimeout(reveal, PAUSE_MS, text);
+    return () => clearTimeout(timer);
+  }, [text, syntax]);
+  const isShown = isReadable && text === revealed && codeEditor !== undefined;
+  return { format, expected, error: isShown ? check() : null, check, reveal };
 }
 
 /** Returns `json`, `yaml` or null, by the extension of a key or a file. */
@@ -44,17 +54,19 @@ export function syntaxOfValue(value) {
   // One line such as "Note: closed today" is valid YAML too.
   const firstLine = text.includes("\n") && /^ *([^#\s].*)/m.exec(text)?.[1];
   if (!firstLine || !YAML_START.test(firstLine)) return null;
-  return text.length > QUICK_CHARS_MAX || !codeEditor?.yamlProblem(text) ? "yaml" : null;
+  if (text.length > YAML_CHARS_MAX) return "yaml";
+  return codeEditor?.yamlProblem(text, { needsCollection: true }) ? null : "yaml";
 }
 
 /** Why the draft is not valid in `syntax`, or null. Its hex digits must be valid. */
-function syntaxError(draft, syntax) {
+function syntaxError(draft, { syntax, needsCollection }) {
   if (syntax !== "json" && syntax !== "yaml") return null;
   const exact = draft.format === "hex" ? decodeUtf8(draftValue(draft)) : draft.text;
   if (exact === null) return `Invalid ${FORMATS[syntax]}: the value is not UTF-8 text.`;
   if (syntax === "yaml" && !codeEditor) return "The YAML check could not be loaded.";
   const text = normalizeLineEndings(withoutBom(exact));
-  const problem = syntax === "json" ? problemInJson(text) : codeEditor.yamlProblem(text);
+  const problem =
+    syntax === "json" ? problemInJson(text) : codeEditor.yamlProblem(text, { needsCollection });
   return problem && `Invalid ${FORMATS[syntax]} in line ${problem.line}: ${problem.why}`;
 }
 

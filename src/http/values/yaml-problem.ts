@@ -1,5 +1,13 @@
 /** Finds the first error in YAML. The console loads this module with its editor. */
-import { type Document, isAlias, isMap, isScalar, parseAllDocuments, visit } from "yaml";
+import {
+  type Document,
+  isAlias,
+  isCollection,
+  isMap,
+  isScalar,
+  parseAllDocuments,
+  visit,
+} from "yaml";
 import { lineAt } from "../../lib/text.ts";
 
 interface Mistake {
@@ -7,23 +15,31 @@ interface Mistake {
   readonly why: string;
 }
 
-/** Returns null if all documents of the text are valid. Unknown tags are allowed. */
-export function yamlProblem(text: string): { line: number; why: string } | null {
-  const mistake = firstMistake(text);
+/**
+ * Returns null if all documents of the text are valid. Unknown tags are allowed. An empty file and
+ * most prose are valid YAML, so `needsCollection` also requires a mapping or a list.
+ */
+export function yamlProblem(
+  text: string,
+  { needsCollection = false }: { readonly needsCollection?: boolean } = {},
+): { line: number; why: string } | null {
+  const mistake = firstMistake(text, needsCollection);
   if (mistake === null) return null;
   return { line: lineAt(text, Math.min(mistake.offset, text.trimEnd().length)), why: mistake.why };
 }
 
-function firstMistake(text: string): Mistake | null {
+function firstMistake(text: string, needsCollection: boolean): Mistake | null {
   // The parser's own check for duplicate keys takes quadratic time.
   const options = { prettyErrors: false, uniqueKeys: false, intAsBigInt: true };
   try {
-    for (const document of parseAllDocuments(text, options)) {
+    const documents = parseAllDocuments(text, options);
+    for (const document of documents) {
       const [error] = document.errors;
       const mistake = error ? { offset: error.pos[0], why: error.message } : badNameIn(document);
       if (mistake !== null) return mistake;
     }
-    return null;
+    if (!needsCollection || documents.some(({ contents }) => isCollection(contents))) return null;
+    return { offset: 0, why: "expected a mapping or a list, as in the present value" };
   } catch {
     // The parser throws only if its stack overflows.
     return { offset: 0, why: "it is nested too deeply" };
