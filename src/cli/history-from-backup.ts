@@ -34,7 +34,9 @@ export async function backupHistory(
   const since = resolveSince(past, query.since);
   const isBefore = (revision: number, time: number | null): boolean =>
     "at" in since ? time !== null && time < +since.at : revision <= since.revision;
-  const hasAll = isBefore(revisionBeforeHistory(store), null);
+  // The changes of the compaction's own revision have no previous values.
+  const lacksPrevious = query.prev === true && !isBefore(store.compactRevision, null);
+  const hasAll = isBefore(revisionBeforeHistory(store), null) && !lacksPrevious;
   const isEnough = timeline === undefined || (hasAll && timeline.parent === null);
   const steps = isEnough
     ? [{ store, last }]

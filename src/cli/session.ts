@@ -196,12 +196,16 @@ export function warnIfEmpty(output: Output, text: string): void {
   if (output.isTerminal && output.isEmpty) warn(text);
 }
 
-/** Exits after a write error on standard output. EPIPE, as from `head`, fails only a `copy`. */
+/**
+ * Exits after a write error on standard output. EPIPE, as from `head`, ends a `read` and fails a
+ * `copy`. A command that changes the cluster continues, so that its exit code tells the outcome.
+ */
 export function exitOnOutputError(
   { code, message }: NodeJS.ErrnoException,
   commandKind: CommandKind,
 ): void {
-  if (code === "EPIPE" && commandKind !== "copy") process.exit(EXIT.done);
+  if (code === "EPIPE" && commandKind === "read") process.exit(EXIT.done);
+  if (code === "EPIPE" && commandKind !== "copy") return;
   const isWrite = commandKind === "write";
   const advice = isWrite ? `; ${UNKNOWN_OUTCOME_ADVICE.write}` : "";
   warn(`standard output cannot be written: ${message}${advice}`);

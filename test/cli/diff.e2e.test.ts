@@ -1,10 +1,12 @@
 /** `quorate history --diff` and `quorate undo --diff`, against a real node. */
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { LONG_TIMEOUTS } from "../support/stable-leader.ts";
+import { until } from "../support/until.ts";
 import { CliFixture } from "./fixture.ts";
+import { CliProcess } from "./run.ts";
 
 let cli: CliFixture;
 let client: QuorateClient;
@@ -70,6 +72,22 @@ test("undo shows its diffs in a dry run, before its question, and with --yes", a
   expect(entries.map((entry) => entry?.value)).toEqual(["grün", "gone", undefined]);
 });
 
+test.each(["--diff", "--output=json"])(
+  "an undo finishes if its output is closed: %s",
+  async (flag) => {
+    const { revision } = await client.put("pipe/b", "good");
+    // The lock is reported as skipped before anything is written.
+    await client.withLock("pipe", { ttlMs: 600_000 }, async () => {
+      await client.put("pipe/b", "wrong");
+      const args = ["locks/", "pipe/", "--to", String(revision), "--yes", "--timeout", "60s"];
+      const undo = new CliProcess(["undo", ...args, flag, "-e", cli.endpoints]);
+      undo.closeOutput();
+      expect(await undo.ended).toMatchObject({ code: 0, stderr: "" });
+    });
+    expect((await client.get("pipe/b")).value).toBe("good");
+  },
+);
+
 test("each key of a large delete has its own diff", async () => {
   const keys = Array.from({ length: 9 }, (_, at) => `many/${at}`);
   await client.txn({ success: keys.map((key) => ({ put: { key, value: "v" } })) });
@@ -105,4 +123,21 @@ test("a compacted value does not pass for a missing key", async () => {
     "app/b\n\\ The previous value is compacted.",
     "app/d\n\\ The value is empty.",
   ]);
+});
+
+test("an archive has the previous value that the cluster has compacted", async () => {
+  const folder = temporaryFolder();
+  const own = await CliFixture.start({
+    size: 1,
+    settings: { ...LONG_TIMEOUTS, "backup-to": folder },
+  });
+  onTestFinished(() => own.end());
+  const archived = async (...args) =>
+    (await own.call(["history", ...args, "--from", folder])).stdout;
+  await own.call(["put", "key", "old"]);
+  await until("the first value is archived", async () => (await archived("key")) !== "");
+  for (const command of ["put key new", "compact 3", "put end v"])
+    await own.call(command.split(" "));
+  await until("the compaction is archived", async () => (await archived("end")) !== "");
+  expect(await archived("key", "--since", "2", "--diff")).toContain("-old\n+new\n");
 });
