@@ -1,12 +1,13 @@
 /** Runs the checks of scripts and units that docs/ETCD.md asks for before a swap. */
 import { spawnSync } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
 import {
   memberPathsOf,
   retireEtcdData,
 } from "../../src/server/bootstrap/directory/member-directory.ts";
+import { CliFixture } from "../cli/fixture.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { blocksOf, sectionOf, stepsOf, textOf } from "./manual.ts";
 
@@ -46,13 +47,17 @@ describe("the check of scripts", () => {
     "[ -s $MEMBER/snap/db ]",
     "[ -d $MEMBER/wal ]",
     "ls $MEMBER/*/*.wal",
+    "[ -d $MEMBER/snap ]",
+    "cd $DATA_DIR/member && [ -d wal ]",
   ])("finds %s, which takes a swapped member for empty", (line) => {
     expect(resultsOf(line)).toEqual([false, true, false]);
     const machine = folderWith({
-      "usr/local/bin/start-etcd": line,
+      "srv/start-etcd": line,
+      "usr/local/bin/profile": "PATH=/snap/bin",
       "etc/cron.daily/etcd":
         "[ -d /var/lib/etcd/member ] && etcdctl snapshot save /srv/snapshot.db",
     });
+    symlinkSync(join(machine, "srv/start-etcd"), join(machine, "usr/local/bin/start-etcd"));
     expect(sh(machine, searchHere).stdout).toBe("./usr/local/bin/start-etcd\n");
     const cluster = folderWith({ objects: `data:\n  init.sh: |\n    ${line}\n` });
     const script = ["kubectl() { cat objects; }", searchHere, searchNamespace].join("\n");
@@ -61,6 +66,16 @@ describe("the check of scripts", () => {
 
   test("offers a test that finds the data of both programs", () => {
     expect(resultsOf(hasData)).toEqual([false, true, true]);
+  });
+
+  test("that test finds a restored member before its first start", async () => {
+    const cli = await CliFixture.start({ size: 1 });
+    onTestFinished(() => cli.end());
+    const [backup, folder] = [join(temporaryFolder(), "backup"), temporaryFolder()];
+    await cli.call(["backup", backup]);
+    const restored = await cli.run(["restore", backup, "--name", "n1", "--data-dir", folder]);
+    expect(restored.code, restored.stderr).toBe(0);
+    expect(sh(folder, `DATA_DIR=.; ${hasData}`).status).toBe(0);
   });
 });
 
