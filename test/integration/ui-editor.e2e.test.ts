@@ -138,6 +138,16 @@ describe.skipIf(browserPath === null)("the editor", () => {
     expect(ui.errors).toEqual([]);
   });
 
+  test("protects the JSON that Ctrl+S has just saved", async () => {
+    const { ui, edit } = await open();
+    await edit("limits", null);
+    await ui.type('{"a":1}');
+    await ui.page.keyboard.press("ControlOrMeta+s");
+    await ui.shows("Saved limits");
+    await ui.page.keyboard.type(",");
+    await ui.shows("remove the comma at the end", ".problem");
+  });
+
   test("keeps what is typed during a save, without a conflict", async () => {
     const { ui, edit, read } = await open();
     await edit("key", "one");

@@ -4,6 +4,7 @@ import { json, jsonLanguage } from "./lib/codemirror-lang-json.js";
 import { yaml } from "./lib/codemirror-lang-yaml.js";
 import { bracketMatching, HighlightStyle, syntaxHighlighting } from "./lib/codemirror-language.js";
 import { openSearchPanel, search, searchKeymap } from "./lib/codemirror-search.js";
+import { Compartment } from "./lib/codemirror-state.js";
 import {
   EditorView,
   highlightActiveLineGutter,
@@ -61,10 +62,11 @@ export function jsonErrorOffset(text) {
 }
 
 /** Creates an editor in `host`. Its text has only LF line endings. */
-export function createEditor(host, { text, format, onInput }) {
+export function createEditor(host, { text, onInput }) {
   // In a shadow root, CodeMirror uses constructed style sheets. In the document it would use a
   // style element, which the Content-Security-Policy forbids.
   const root = host.attachShadow({ mode: "open" });
+  const language = new Compartment();
   const view = new EditorView({
     doc: text,
     root,
@@ -78,7 +80,7 @@ export function createEditor(host, { text, format, onInput }) {
       syntaxHighlighting(colors),
       search({ top: true }),
       keymap.of([...searchKeymap, ...defaultKeymap, ...historyKeymap]),
-      LANGUAGES[format]?.() ?? [],
+      language.of([]),
       theme,
       EditorView.lineWrapping,
       EditorView.contentAttributes.of({ "aria-label": "Value" }),
@@ -91,6 +93,9 @@ export function createEditor(host, { text, format, onInput }) {
     focus: () => view.focus(),
     openSearch: () => openSearchPanel(view),
     destroy: () => view.destroy(),
+    setFormat(format) {
+      view.dispatch({ effects: language.reconfigure(LANGUAGES[format]?.() ?? []) });
+    },
     setText(insert) {
       const { doc } = view.state;
       if (doc.toString() !== insert)

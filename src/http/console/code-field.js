@@ -23,13 +23,14 @@ export function CodeField({ text, format, onInput, editor, hasName }) {
   void loadCodeEditor();
   useLayoutEffect(() => {
     if (!codeEditor) return undefined;
-    const options = { text: normalizeLineEndings(text), format, onInput };
+    const options = { text: normalizeLineEndings(text), onInput };
     editor.current = codeEditor.createEditor(host.current, options);
     return editor.current.destroy;
   }, [codeEditor]);
   useLayoutEffect(() => {
+    editor.current?.setFormat(format);
     if (document.activeElement.id !== "key-name") editor.current?.focus();
-  }, [codeEditor, hasName]);
+  }, [codeEditor, format, hasName]);
   useLayoutEffect(() => editor.current?.setText(normalizeLineEndings(text)), [text]);
   if (codeEditor !== null) return html`<div class="code" ref=${host}></div>`;
   return html`<textarea class="code" aria-label="Value" spellcheck=${false}

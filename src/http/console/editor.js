@@ -51,13 +51,12 @@ export function Editor({ draft }) {
   const [{ error, isSaving }, setStatus] = useState({ error: null, isSaving: false });
   const unreadable = useMemo(() => valueError(draft), [draft.text, draft.format]);
   const syntax = useSyntax(draft, unreadable === null);
-  const { format } = syntax;
   const problem = unreadable ?? ttlError(draft);
   const isStale = !isSaving && item !== undefined && (item?.revision ?? 0) !== draft.revision;
   const isReady = problem === null && !isStale && !isSaving;
   const run = async (staysOpen) => {
     setStatus({ error: null, isSaving: true });
-    const failure = await save(draft, { staysOpen, format }).catch((cause) => cause);
+    const failure = await save(draft, staysOpen).catch((cause) => cause);
     setStatus({ error: failure ?? null, isSaving: false });
   };
   const submit = (event, staysOpen = false) => {
@@ -76,8 +75,8 @@ export function Editor({ draft }) {
       ${isStale && html`<${Conflict} draft=${draft} item=${item} editor=${editor} />`}
       ${draft.key === null && html`<${Name} draft=${draft} />`}
       <${Toolbar} draft=${draft} syntax=${syntax} editor=${editor} onError=${onError} />
-      <${CodeField} key=${format} text=${draft.text} format=${format} onInput=${onEdit}
-        editor=${editor} hasName=${draft.key === null} />
+      <${CodeField} key=${draft.format === "hex"} text=${draft.text} format=${syntax.format}
+        onInput=${onEdit} editor=${editor} hasName=${draft.key === null} />
       <${Problem} error=${syntax.error} />
       <${Problem} error=${problem ?? error} />
       <div class="toolbar">
@@ -111,8 +110,7 @@ function askToSaveInvalid(error, proceed) {
   });
 }
 
-/** An editor that stays open keeps its `format`, because a new one would reset the cursor. */
-async function save(draft, { staysOpen, format }) {
+async function save(draft, staysOpen) {
   const key = draftKey(draft);
   if (key === "") throw new Error("Enter a key.");
   const wanted = draftToChange(draft);
@@ -130,7 +128,7 @@ async function save(draft, { staysOpen, format }) {
   notify(`Saved ${keyLabel(key)}`);
   // The user may have kept typing, or navigated away, while the request was in flight.
   if (state.draft?.initial !== draft.initial) return undefined;
-  const next = { ...afterSave(state.draft, draft, revision), format: state.draft.format ?? format };
+  const next = afterSave(state.draft, draft, revision);
   change({ draft: staysOpen || isModified(next) ? next : null });
   if (draft.key === null) navigateWithDraft(keysHash({ key }));
   return undefined;
