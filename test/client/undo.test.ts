@@ -158,6 +158,7 @@ test("a value above the node's limit is reported, and does not stop the others",
 
 test("the undo module is served to the console as plain JavaScript", async () => {
   const { text } = await started.site.send("/ui/undo.js");
-  expect(text).toContain("export async function* applySteps");
-  expect(text).not.toMatch(/^import |^export (type|interface) /m);
+  const served = await import(`data:text/javascript,${encodeURIComponent(text)}`);
+  expect(served.applySteps).toBeTypeOf("function");
+  expect(text).not.toMatch(/^import /m);
 });

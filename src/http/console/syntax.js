@@ -34,7 +34,7 @@ export function useSyntax(draft, isReadable) {
   }, [text, syntax, format, ofValue, codeEditor]);
   useEffect(() => {
     if (text === "" || (syntax === "yaml" && text.length > YAML_CHARS_MAX)) return undefined;
-    const timer = setTimeout(reveal, PAUSE_MS, text);
+    const timer = setTimeout(() => reveal(text), PAUSE_MS);
     return () => clearTimeout(timer);
   }, [text, syntax]);
   const isShown = isReadable && text === revealed && codeEditor !== undefined;

@@ -153,7 +153,7 @@ const OTHER_NUMBERS = {
     "prefix-growth.ts: QUOTA_STEPS",
     "commands/txn-reader.ts: SEEK_STEPS",
     "mvcc/retention.ts: SAMPLE_MS SAMPLES_MAX",
-    "mvcc/wall-clocks.ts: CLOCK_SKEW_MS LOOK_BACK",
+    "mvcc/wall-clocks.ts: CLOCK_SKEW_MS LOOK_BACK AGREEMENT_SHARE",
     "state-hash.ts: CHECKPOINTS_MAX CHECKPOINT_INTERVAL",
   ],
 };
