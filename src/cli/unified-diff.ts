@@ -4,7 +4,7 @@ import type { Step } from "../client/undo.ts";
 import { mapPair, type Pair } from "../http/values/compared-texts.ts";
 import { diffTexts, type Hunk, isText } from "../http/values/value-diff.ts";
 import { oneLine, unicodeEscape } from "../lib/text.ts";
-import type { Change } from "./commands/watch.ts";
+import { type Change, lacksPrevious } from "./commands/watch.ts";
 import {
   type Colour,
   decodeUtf8,
@@ -31,7 +31,7 @@ const INVISIBLE = /[\u00a0\u200b\u2028\u2029\ufeff]/g;
 export function diffOfChange(change: Change): string[] {
   const { previous } = change;
   const after = change.type === "put" ? change : null;
-  if (previous === null && after?.version !== 1) return ["\\ The previous value is compacted."];
+  if (lacksPrevious(change)) return ["\\ The previous value is compacted."];
   const before = previous && { revision: previous.modRevision, bytes: previous.bytes };
   return unifiedDiff(displayKey(change), [before, after]);
 }

@@ -123,6 +123,12 @@ test("a compacted value does not pass for a missing key", async () => {
     "app/b\n\\ The previous value is compacted.",
     "app/d\n\\ The value is empty.",
   ]);
+  const { stdout } = await cli.call(["history", "--prefix", "app/", "--prev", "-o", "table"]);
+  expect(String(stdout).match(/\(.*\)/g)).toEqual([
+    "(the previous value is unknown)",
+    "(the previous value is unknown)",
+    "(it was absent)",
+  ]);
 });
 
 test("an archive has the previous value that the cluster has compacted", async () => {

@@ -160,13 +160,21 @@ export function formatChange(event: Change, options: ChangeFormat) {
   return { text: textOf(event, options), data: dataOf(event, previous), raw };
 }
 
+/** Whether the key existed before the change, but the event does not include that value. */
+export function lacksPrevious(event: Change): boolean {
+  const isCreation = event.type === "put" && event.version === 1;
+  return event.previous === null && !isCreation;
+}
+
 function textOf(event: Change, { output, previous, hidesValue = false }: ChangeFormat): string {
   const { type, revision } = event;
   const key = displayKey(event);
   const value =
     event.type === "put" && !hidesValue ? `  ${truncate(displayValue(event.bytes))}` : "";
   const before = previous && event.previous ? truncate(displayValue(event.previous.bytes)) : null;
-  const was = `it was ${before ?? "absent"}`;
+  const was = lacksPrevious(event)
+    ? "the previous value is unknown"
+    : `it was ${before ?? "absent"}`;
   const at = String(revision).padStart(REVISION_WIDTH);
   const kind = output.colourize(COLOURS[type], type.padEnd(EVENT_WIDTH));
   return `${at}  ${kind}  ${oneLine(`${key}${value}`)}${previous ? oneLine(`  (${was})`) : ""}`;
