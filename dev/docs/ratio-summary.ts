@@ -7,6 +7,7 @@ export const SUMMARY_ROWS: readonly string[] = [
   "HTTP: GET, 64 clients",
   "Put, 1 client",
   "Put, 64 clients",
+  "Follower: range, 64 clients",
   "Kubernetes: updates",
   "Light, new nodes: put",
   "Light, warm nodes: put",

@@ -12,7 +12,7 @@ export interface Ratio {
 
 const TABLE = /^\|.*(?:\n\|.*)+/gm;
 /** A single run has no range. */
-const RATIO = /^(\S+?)(?: \((\S+) to (\S+)\))?†?$/;
+const RATIO = /^(\S+?)(?: \((\S+) to (\S+)\))?$/;
 const RATE_SUFFIX = ", per second";
 
 /** Reads the columns "Ratio" and "CPU ratio". Throws if one has a cell of another form. */

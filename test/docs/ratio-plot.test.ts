@@ -35,7 +35,7 @@ test("a table of rates gives ratios of rate and CPU time, but none to Consul", (
   const table = [
     "|Load|Quorate, per second|Ratio|CPU ratio|Ratio to Consul|",
     "|---|--:|--:|--:|--:|",
-    "|Put|9|2.0 (1.5 to 3.0)†|0.5|7|",
+    "|Put|9|2.0 (1.5 to 3.0)|0.5|7|",
   ];
   expect(ratiosIn(table.join("\n"))).toEqual([
     { name: "Put", kind: "rate", median: 2, least: 1.5, most: 3 },
