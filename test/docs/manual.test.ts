@@ -6,6 +6,10 @@ import openapi from "../../docs/openapi.json" with { type: "json" };
 import about from "../../package.json" with { type: "json" };
 import { sectionOf, textOf } from "./manual.ts";
 
+const pages = globSync(["*.md", "docs/*.md"], { cwd: join(import.meta.dirname, "..", "..") });
+const all = pages.map(textOf).join("\n");
+const named = (pattern: RegExp) => [...all.matchAll(pattern)].map(([, name]) => name);
+
 test("the top of the README has the commands to run and test the project", () => {
   const [firstScreen] = textOf("README.md").split("\n## ");
   expect(firstScreen).toMatch(/^make run\b/m);
@@ -13,14 +17,16 @@ test("the top of the README has the commands to run and test the project", () =>
 });
 
 test("every make target and npm script that a page names exists", () => {
-  const pages = globSync(["*.md", "docs/*.md"], { cwd: join(import.meta.dirname, "..", "..") });
-  const all = pages.map(textOf).join("\n");
-  const named = (pattern: RegExp) => [...all.matchAll(pattern)].map(([, name]) => name);
   const targets = new Set(named(/(?:`|^|\$ )make ([a-z][a-z0-9-]*)/gm));
   expect(targets.size).toBeGreaterThan(5);
   for (const target of targets) expect(textOf("Makefile")).toMatch(new RegExp(`^${target}:`, "m"));
   const scripts = named(/npm run (?:--silent |-s )?([a-z][a-z0-9:-]*)/g);
   expect(Object.keys(about.scripts)).toEqual(expect.arrayContaining(scripts));
+});
+
+test("every image tag and release file that a page names has the current version", () => {
+  const versions = new Set(named(/quorate[:@-](\d+\.\d+\.\d+)/g));
+  expect([...versions]).toEqual([about.version]);
 });
 
 test("the table of routes in docs/API.md has every operation, and no other", () => {
