@@ -76,7 +76,17 @@ function hashOf(store: KvStore): string {
 
 test("golden directories exist for every released version", () => {
   expect(versions).toEqual(
-    expect.arrayContaining(["v0.1", "v0.2", "v0.3", "v0.4", "v0.5", "v0.6", "v0.7", "v0.8"]),
+    expect.arrayContaining([
+      "v0.1",
+      "v0.2",
+      "v0.3",
+      "v0.4",
+      "v0.5",
+      "v0.6",
+      "v0.7",
+      "v0.8",
+      "v0.9",
+    ]),
   );
 });
 

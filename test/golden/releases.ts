@@ -15,6 +15,7 @@ export const RELEASES = [
   { commit: "09617ae", format: 5, readBytesMax: 16 * MIB },
   { commit: "a7465a3", format: 5, readBytesMax: 16 * MIB },
   { commit: "99df54a", format: 5, readBytesMax: 16 * MIB },
+  { commit: "3ce8144", format: 5, readBytesMax: 16 * MIB },
 ] as const;
 
 export interface Recorded {
