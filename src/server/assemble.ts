@@ -211,14 +211,7 @@ function serviceOptions(
   { log, jobs }: Context,
 ): Pick<
   KvServiceDeps,
-  | "limits"
-  | "clientUrlOf"
-  | "peerUrlOf"
-  | "formatOf"
-  | "readsTimes"
-  | "fencesLocks"
-  | "capacity"
-  | "audit"
+  "limits" | "clientUrlOf" | "peerUrlOf" | "formatOf" | "supports" | "capacity" | "audit"
 > {
   const { self, peers, transport } = parts;
   const { node, headroom } = parts.opened;
@@ -237,8 +230,7 @@ function serviceOptions(
     clientUrlOf: (id) => (id === name ? config.clientUrl : clientUrlOf(id)),
     peerUrlOf: (id) => (id === name ? self.peerUrl : (peers.get(id)?.url ?? null)),
     formatOf: (id) => (id === name ? FORMAT : transport.formatOf(id)),
-    readsTimes: (id) => id === name || transport.readsTimes(id),
-    fencesLocks: (id) => id === name || transport.fencesLocks(id),
+    supports: (id, capability) => id === name || transport.supports(id, capability),
     capacity: capacityOf(config, headroom),
     audit: path === null ? null : openAuditLog({ node: name, path, isStrict, log }, jobs),
   };

@@ -82,9 +82,7 @@ export interface KvServiceDeps extends Addresses {
   readonly signedTokens: SignedTokens | null;
   /** Returns the newest format that a member can read, or null if it has never responded. */
   readonly formatOf: (id: NodeId) => number | null;
-  readonly readsTimes: ExpiryDeps["readsTimes"];
-  /** Whether a member sends LOCK_FENCE_HEADER, or null if it has never responded. */
-  readonly fencesLocks: (id: NodeId) => boolean | null;
+  readonly supports: ExpiryDeps["supports"];
   /** The ids to store with the first command, if this node leads a new cluster. */
   readonly clusterIds?: ClusterIds;
   /** Returns the wall-clock time in Unix milliseconds. If omitted, revisions have no times. */
@@ -368,14 +366,6 @@ export class KvService {
   /** The cluster id of the peer protocol, or null if unknown. */
   get foundingId(): string | null {
     return this.#deps.clusterIds?.founding ?? null;
-  }
-
-  /** Whether all members send LOCK_FENCE_HEADER, or null if that is not known yet. */
-  get allFenceLocks(): boolean | null {
-    const { members } = this.raftStatus().configuration;
-    const each = members.map(({ id }) => this.#deps.fencesLocks(id));
-    if (each.includes(false)) return false;
-    return each.includes(null) ? null : true;
   }
 
   /** The revision of this node's store. */

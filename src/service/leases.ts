@@ -10,6 +10,7 @@ import type { NodeId, Term } from "../core/raft/types.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { Jobs } from "../lib/jobs.nodejs.ts";
 import { ServiceError } from "../net/request/errors.ts";
+import type { Capability } from "../net/peer/capabilities.ts";
 import type { LeaderWatch } from "./cluster/leader-watch.ts";
 import type { Writer } from "./writes.ts";
 
@@ -83,8 +84,8 @@ export interface ExpiryDeps {
   >;
   readonly store: KvStore;
   readonly leaders: LeaderWatch;
-  /** Whether a member is known to read cluster time in heartbeats. */
-  readonly readsTimes: (id: NodeId) => boolean;
+  /** Whether a member is known to have this capability. */
+  readonly supports: (id: NodeId, capability: Capability) => boolean;
 }
 
 /** The interval between expiry checks, while an entry is due within `LOOKAHEAD_MS`. */
@@ -137,10 +138,10 @@ export function startExpiry(deps: ExpiryDeps, jobs: Jobs): void {
  * When the next `clock` entry is due. The store sees a token or an alarm end only through logged
  * cluster time.
  */
-function nextTick({ node, store, readsTimes }: ExpiryDeps): number {
+function nextTick({ node, store, supports }: ExpiryDeps): number {
   const { clusterTime, leases, users, alarms, quota } = store;
   const { members } = node.currentMembers().configuration;
-  if (leases.size > 0 && !members.every(({ id }) => readsTimes(id)))
+  if (leases.size > 0 && !members.every(({ id }) => supports(id, "clusterTime")))
     return clusterTime + MIXED_TICK_MS;
   const alarm = alarms.find(({ kind }) => kind === "refused");
   const alarmEnd = alarm === undefined ? 0 : minAlarmEnd(alarm, quota);

@@ -228,8 +228,7 @@ export class Lab {
     const calls = this.#callsOf(id);
     const service = new KvService({
       capacity: () => this.#options.capacityOf?.(id) ?? NO_QUOTA,
-      readsTimes: () => true,
-      fencesLocks: () => true,
+      supports: () => true,
       formatOf: () => this.#format,
       node,
       store,

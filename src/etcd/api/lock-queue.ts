@@ -31,7 +31,7 @@ export async function waitUntilFirstInQueue(
   try {
     await untilOldest(backend, place, context);
   } catch (error) {
-    await leaveQueue(backend, place);
+    await leaveQueue(place);
     throw error;
   }
 }

@@ -6,19 +6,14 @@
  * elsewhere. So each call puts the key, and the delete requires the mod revision of its own put.
  */
 import type { PlainCommand } from "../../core/kv/commands/command.ts";
-import type { Compare } from "../../core/kv/commands/compare.ts";
 import type { Operation, ValueChoice } from "../../core/kv/commands/operation.ts";
 import { type Key, keyFromBytes } from "../../core/kv/mvcc/key.ts";
 import type { KeyValue, LeaseId } from "../../core/kv/mvcc/version.ts";
 import { must } from "../../lib/assert.ts";
 import { type Call, callWithTimeout } from "../../net/request/call.ts";
-import { asServiceError, ServiceError } from "../../net/request/errors.ts";
+import { asServiceError } from "../../net/request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
-import {
-  compareSameCreateRevision,
-  deleteLockKey,
-  keyCompare,
-} from "../../service/locks/layout.ts";
+import { deleteLockKey, keyCompare } from "../../service/locks/layout.ts";
 import type { Backend } from "./backend.ts";
 import { etcdError } from "./errors.ts";
 import { randomLeaseId } from "./lease.ts";
@@ -27,8 +22,6 @@ import { toStoreLeaseId } from "./messages.ts";
 /** As in etcd, the TTL of the lease that the server grants if the client supplies none. */
 const TTL_MS = 60_000;
 const NO_VALUE = new Uint8Array(0);
-/** The first delay before a delete is retried. */
-const RETRY_MS = 250;
 
 export interface QueueRequest {
   /** The name of the lock or election. */
@@ -115,49 +108,18 @@ export async function claim(
   return done.txn?.succeeded === true ? done.revision : null;
 }
 
-/** Deletes the key of a failed call: at once if possible, and otherwise in the background. */
-export async function leaveQueue(backend: Backend, entry: QueueEntry): Promise<void> {
-  if (!entry.isUnused) return;
-  const { leaderLoss, lag, scheduler } = entry.service;
-  const canWrite = !leaderLoss.isCutOff && !lag.isBehind;
-  if (canWrite && (await tryDelete(entry))) return;
-  keepDeleting(backend, entry).catch(scheduler.guard.reporter("the deletion of a lock's key"));
-}
-
-async function keepDeleting({ gate }: Backend, entry: QueueEntry): Promise<void> {
-  const { service, key, modRevision } = entry;
-  let delayMs = RETRY_MS;
-  // A member of an older release does not put the key for a retry, so the key must stay.
-  while (gate.service === service && service.allFenceLocks !== false) {
-    if (service.locks.queues.modRevisionOf(key) !== modRevision) return;
-    if (service.leadership.leader !== null) {
-      if (service.allFenceLocks === null) await tryDeleteIfWaiting(entry);
-      else if (await tryDelete(entry)) return;
-      // A node that is behind does not see the result, although each attempt is committed.
-      delayMs = Math.min(2 * delayMs, service.timeouts.silenceMs);
-    }
-    await new Promise<void>((resolve) => service.scheduler.clock.after(delayMs, resolve));
-  }
-}
-
-/** This cannot release a lock, so it is safe beside a member whose release is unknown. */
-async function tryDeleteIfWaiting(entry: QueueEntry): Promise<void> {
-  const ahead = keyAheadOf(entry);
-  if (ahead !== null) await tryDelete(entry, compareSameCreateRevision(ahead));
-}
-
-/** Resolves to false if another attempt is needed. */
-async function tryDelete(entry: QueueEntry, ...conditions: Compare[]): Promise<boolean> {
-  const { service, key, modRevision, actor } = entry;
-  const compares = [keyCompare(key, "modRevision", modRevision), ...conditions];
+/** Deletes the key of a failed call, in one attempt. */
+export async function leaveQueue(entry: QueueEntry): Promise<void> {
+  const { service, key, modRevision, actor, isUnused } = entry;
+  if (!isUnused) return;
+  const compares = [keyCompare(key, "modRevision", modRevision)];
   const call = {
     ...callWithTimeout(service.timeouts.requestMs, service.scheduler.clock),
     ...actor,
   };
-  const result = await service
+  await service
     .write({ type: "txn", compares, success: [deleteLockKey(key)], failure: [] }, call)
     .catch(asServiceError);
-  return !(result instanceof ServiceError && (result.retryable || result.outcome === "unknown"));
 }
 
 async function grant(service: KvService, call: Call): Promise<LeaseId> {

@@ -48,7 +48,7 @@ export const forwardReply = tuple(
   variants({ taken: fields({ term, positions: list(position, FORWARD_COUNT_MAX) }), refused }),
 );
 
-/** Only a peer that sends READ_CONFIRMATION_HEADER accepts the confirmation. */
+/** Only a peer with the capability `readConfirmation` accepts the confirmation. */
 export const readIndexRequest = tuple(
   fields({
     mayLease: bool,

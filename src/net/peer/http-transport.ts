@@ -9,6 +9,7 @@ import { timeoutsFor } from "../../lib/timeouts.ts";
 import type { Message } from "../../core/raft/message.ts";
 import type { RaftOptions } from "../../core/raft/options.ts";
 import type { NodeId } from "../../core/raft/types.ts";
+import type { Capability } from "./capabilities.ts";
 import type { Identity, KnownPeer, RefusalCode } from "./identity.ts";
 import { MessageSender, type MessageStats } from "./message-sender.ts";
 import type { OutboxLimits } from "./outbox.ts";
@@ -166,12 +167,9 @@ export class HttpTransport {
     return this.#peers.get(peer)?.link.format ?? null;
   }
 
-  fencesLocks(peer: NodeId): boolean | null {
-    return this.#peers.get(peer)?.link.fencesLocks ?? null;
-  }
-
-  readsTimes(peer: NodeId): boolean {
-    return this.#peers.get(peer)?.link.readsTimes ?? false;
+  /** Whether the peer announced this capability when it last accepted a stream. */
+  supports(peer: NodeId, capability: Capability): boolean {
+    return this.#peers.get(peer)?.link.capabilities.has(capability) ?? false;
   }
 
   stats(): ReadonlyMap<NodeId, PeerStats> {

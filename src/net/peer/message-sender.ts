@@ -109,7 +109,7 @@ export class MessageSender {
 
   /** Call it only once the connection is open: the peer may have restarted with another release. */
   #encode(batch: readonly Message[]): Uint8Array {
-    const { readsTimes } = this.#options.link;
+    const readsTimes = this.#options.link.capabilities.has("clusterTime");
     const body = encodeMessages(readsTimes ? batch : batch.map((m) => ({ ...m, time: undefined })));
     this.#bytes += body.length;
     return body;

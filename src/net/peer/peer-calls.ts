@@ -2,13 +2,13 @@
 import type { ValueOf } from "../../lib/codec.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import * as schemas from "./call-schemas.ts";
+import type { Capabilities } from "./capabilities.ts";
 import { decodeMessages, type Envelope, encodeMessages } from "./codec.ts";
 import type { Sender } from "./identity.ts";
 import {
   KIB,
   MESSAGES_BODY_BYTES_MAX,
   MESSAGES_FRAME,
-  READ_CONFIRMATION_HEADER,
   SNAPSHOT_CHUNK_BYTES_MAX,
 } from "./protocol.ts";
 import { reportReply } from "./report-codec.ts";
@@ -34,11 +34,8 @@ export interface PeerCall<Request = unknown, Reply = unknown> {
     encode(this: void, reply: Reply): Uint8Array;
     decode(this: void, body: Uint8Array): Reply;
   };
-  /** A later addition to the request. It is sent only on a stream whose peer has sent `header`. */
-  readonly extension?: {
-    readonly header: string;
-    without(request: Request): Request;
-  };
+  /** Removes the parts of a request that a peer with these capabilities would reject. */
+  adapt?(request: Request, capabilities: Capabilities): Request;
   /** Whether the reply is valid for this request. */
   fits?(request: Request, reply: Reply): boolean;
 }
@@ -73,10 +70,8 @@ export const PEER_CALLS = {
     frame: 2,
     request: checksummed(schemas.readIndexRequest),
     reply: checksummed(schemas.readIndexReply),
-    extension: {
-      header: READ_CONFIRMATION_HEADER,
-      without: ({ mayLease }) => ({ mayLease, confirmation: undefined }),
-    },
+    adapt: (request, capabilities) =>
+      capabilities.has("readConfirmation") ? request : { ...request, confirmation: undefined },
   }),
   /** Asks a member for the digests of its state, and sends the majority's earlier ones. */
   digest: call({

@@ -5,6 +5,7 @@ import { MalformedError } from "../../lib/bytes.ts";
 import { Histogram } from "../../lib/histogram.ts";
 import { printable } from "../../lib/text.ts";
 import type { NodeId } from "../../core/raft/types.ts";
+import { type Capabilities, NO_CAPABILITIES, parseCapabilities } from "./capabilities.ts";
 import {
   type Identity,
   identityHeaders,
@@ -24,8 +25,6 @@ import {
   STREAM_PATH,
   STREAM_PROTOCOL,
   STREAMED_CALL_BYTES_MAX,
-  TIMES_HEADER,
-  LOCK_FENCE_HEADER,
 } from "./protocol.ts";
 
 /** A request to a peer has failed. */
@@ -97,13 +96,10 @@ export class PeerLink {
   readonly url: string;
   /** How long the peer takes to read what was sent, and to respond. */
   readonly roundTrips = new Histogram(ROUND_TRIP_FIRST_BUCKET_MS);
-  /** Whether the peer sent LOCK_FENCE_HEADER with its last response; null before any. */
-  fencesLocks: boolean | null = null;
   readonly #options: PeerLinkOptions;
   readonly #connections = new Set<Dispatcher>();
   #stream: PeerStream | null = null;
-  /** The peer's response headers for the latest stream, which name the extensions that it reads. */
-  #streamHeaders: PostReply["headers"] = {};
+  #capabilities: Capabilities = NO_CAPABILITIES;
   /** The identity that this node had when the stream was opened. */
   #streamIdentity: Pick<Identity, "incarnation" | "since"> | null = null;
   #refusal: RefusalCode | null = null;
@@ -125,9 +121,9 @@ export class PeerLink {
     return this.#format;
   }
 
-  /** Whether the peer sent TIMES_HEADER for the latest stream. */
-  get readsTimes(): boolean {
-    return TIMES_HEADER in this.#streamHeaders;
+  /** What the peer announced when it accepted the latest stream. */
+  get capabilities(): Capabilities {
+    return this.#capabilities;
   }
 
   /**
@@ -185,7 +181,7 @@ export class PeerLink {
     const { socket, headers: granted } = await this.#send(STREAM_PATH, (headers) =>
       upgrade(connection, { path: STREAM_PATH, headers, protocol: STREAM_PROTOCOL, timeoutMs }),
     );
-    this.#streamHeaders = granted;
+    this.#capabilities = parseCapabilities(granted);
     if (socket === null) return null;
     this.#stream = new PeerStream({ socket, timeoutMs, roundTrips: this.roundTrips, onLost });
     this.#streamIdentity = { incarnation, since };
@@ -198,8 +194,10 @@ export class PeerLink {
     { call, request, timeoutMs }: PeerRequest<Request, Reply>,
   ): Promise<Reply> {
     const { path, frame } = call;
-    const body = call.request.encode(this.#compatible(call, request));
     const stream = this.#stream;
+    // Without an open stream, the peer may have restarted with an older release.
+    const capabilities = stream?.isClosed === false ? this.#capabilities : NO_CAPABILITIES;
+    const body = call.request.encode(call.adapt?.(request, capabilities) ?? request);
     const isSmall = frame !== undefined && body.length <= STREAMED_CALL_BYTES_MAX;
     const response = await (isSmall && stream?.isClosed === false
       ? stream.call({ kind: frame, body }, timeoutMs).catch((cause) => this.#fail(cause))
@@ -212,13 +210,6 @@ export class PeerLink {
       if (!(cause instanceof MalformedError)) throw cause;
       throw new PeerCallError(this.peer, "there is no valid reply", { sent: true, cause });
     }
-  }
-
-  /** Without an open stream, the peer may have restarted with an older release. */
-  #compatible<Request>({ extension }: PeerCall<Request>, request: Request): Request {
-    if (extension === undefined) return request;
-    const isRead = this.#stream?.isClosed === false && extension.header in this.#streamHeaders;
-    return isRead ? request : extension.without(request);
   }
 
   /** Resolves to the body of a successful response. Rejects with PeerCallError. */
@@ -257,7 +248,6 @@ export class PeerLink {
     const isOld = path === STREAM_PATH && reply.status === 404;
     if (reply.status < 300 || isOld) {
       this.#format = parseFormatHeader(reply.headers);
-      this.fencesLocks = LOCK_FENCE_HEADER in reply.headers;
       // A peer may accept hello calls while it still rejects all other requests.
       if (path !== PEER_CALLS.hello.path) this.#refusal = null;
       return reply;

@@ -31,7 +31,7 @@ import {
 } from "./identity.ts";
 import { ALL_CALLS, PEER_CALLS, type PeerHandlers } from "./peer-calls.ts";
 import { type PeerRequestDeps, SERVED_CALLS, serveRequest } from "./peer-requests.ts";
-import { FORMAT_HEADER, KIB, LOCK_FENCE_HEADER, MEDIA_TYPE } from "./protocol.ts";
+import { FORMAT_HEADER, KIB, MEDIA_TYPE } from "./protocol.ts";
 import { addStreams } from "./stream-server.ts";
 import { checksummed } from "./wire.ts";
 
@@ -99,7 +99,7 @@ export function createPeerServer(options: PeerServerOptions): PeerServer {
       void refuse(reply, sender);
     } else {
       request.setDecorator(SENDER, sender);
-      void reply.header(FORMAT_HEADER, options.format).header(LOCK_FENCE_HEADER, 1);
+      void reply.header(FORMAT_HEADER, options.format);
       done();
     }
   });

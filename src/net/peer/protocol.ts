@@ -10,22 +10,6 @@ export const STREAM_PATH = "/raft/v1/stream";
 /** What a connection to STREAM_PATH is upgraded to. Version 0.1 has no streams. */
 export const STREAM_PROTOCOL = "quorate-frames";
 
-/**
- * A node sends this header when it accepts a stream, if it reads cluster time in Raft messages.
- * Unlike a new command format, that stores nothing, so a member can still be downgraded.
- */
-export const TIMES_HEADER = "quorate-times";
-/**
- * A node sends this header when it accepts a stream, if it reads the confirmation in a request for
- * a read index. Releases before 0.9.0 would reject such a request.
- */
-export const READ_CONFIRMATION_HEADER = "quorate-read-confirmation";
-/**
- * A node sends this header with each response, if it puts the key again when etcd's `Lock` or
- * `Campaign` is retried (src/etcd/api/queue-entry.ts). Releases before 0.9.0 do not.
- */
-export const LOCK_FENCE_HEADER = "quorate-lock-fence";
-
 /** The frame kind for Raft messages. peer-calls.ts defines the kinds for calls. */
 export const MESSAGES_FRAME = 0;
 /** The frame kind that only requests an empty response. */

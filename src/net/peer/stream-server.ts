@@ -5,20 +5,11 @@ import type { FastifyInstance, FastifyRequest } from "fastify";
 import { MalformedError } from "../../lib/bytes.ts";
 import { ServerResponse } from "node:http";
 import type { NodeId } from "../../core/raft/types.ts";
+import { CAPABILITY_HEADERS } from "./capabilities.ts";
 import { type Frame, FrameReader, writeFrame } from "./frames.ts";
 import { type Admission, checkMember, type Sender } from "./identity.ts";
 import { type PeerRequestDeps, SERVED_CALLS, serveRequest } from "./peer-requests.ts";
-import {
-  HANDLED,
-  FORMAT_HEADER,
-  LOCK_FENCE_HEADER,
-  PING,
-  READ_CONFIRMATION_HEADER,
-  REFUSED,
-  STREAM_PATH,
-  STREAM_PROTOCOL,
-  TIMES_HEADER,
-} from "./protocol.ts";
+import { HANDLED, FORMAT_HEADER, PING, REFUSED, STREAM_PATH, STREAM_PROTOCOL } from "./protocol.ts";
 
 export interface StreamServerOptions extends PeerRequestDeps {
   readonly admission: Admission;
@@ -83,8 +74,7 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     reply.hijack();
     reply.raw.detachSocket(socket);
     socket.write(
-      `HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\n${TIMES_HEADER}: 1\r\n` +
-        `${LOCK_FENCE_HEADER}: 1\r\n${READ_CONFIRMATION_HEADER}: 1\r\n` +
+      `HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\n${CAPABILITY_HEADERS}` +
         `upgrade: ${STREAM_PROTOCOL}\r\n${FORMAT_HEADER}: ${options.format}\r\n\r\n`,
     );
     const stream = new ServedStream(socket, sender, options);

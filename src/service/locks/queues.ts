@@ -82,10 +82,6 @@ export class LockQueues {
     return this.#last;
   }
 
-  modRevisionOf(key: Key): number | null {
-    return this.#deps.store.get(key)?.modRevision ?? null;
-  }
-
   has(key: Key): boolean {
     return this.#deps.store.get(key) !== null;
   }

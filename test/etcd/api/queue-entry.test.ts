@@ -48,39 +48,6 @@ async function start(method) {
 }
 
 describe.each([Lock.method.lock, Election.method.campaign])("$name", (method) => {
-  test("a call that fails on a node that is cut off deletes its key later", async () => {
-    const { service, wait, cancel, hasKey } = await start(method);
-    const call = await wait();
-    vi.spyOn(service.leaderLoss, "isCutOff", "get").mockReturnValue(true);
-    vi.spyOn(service, "write").mockRejectedValueOnce(new ServiceError("COMMIT_TIMEOUT", "late"));
-    await cancel(call);
-    await expect.poll(hasKey).toBe(false);
-  });
-
-  test("no late delete is sent beside a member of an older release", async () => {
-    const { service, wait, cancel } = await start(method);
-    const call = await wait();
-    vi.spyOn(service.leaderLoss, "isCutOff", "get").mockReturnValue(true);
-    vi.spyOn(service, "allFenceLocks", "get").mockReturnValue(false);
-    const write = vi.spyOn(service, "write");
-    await cancel(call);
-    expect(write).not.toHaveBeenCalled();
-  });
-
-  test.each([false, true])(
-    "beside an unknown member, only a key that waits is deleted: %s",
-    async (waits) => {
-      const { service, wait, cancelLate, unlock, hasKey } = await start(method);
-      const call = await wait();
-      vi.spyOn(service.leaderLoss, "isCutOff", "get").mockReturnValue(true);
-      vi.spyOn(service, "allFenceLocks", "get").mockReturnValue(null);
-      const deliver = await cancelLate(call);
-      if (!waits) await unlock();
-      await deliver();
-      expect(hasKey()).toBe(!waits);
-    },
-  );
-
   test("a retry whose first write times out does not prevent the delete", async () => {
     const { client, service, wait, cancel, hasKey } = await start(method);
     const call = await wait();

@@ -67,19 +67,20 @@ test("messages sent in one event loop turn form one batch", async () => {
 test("a peer's headers say which extensions of the protocol it supports", async () => {
   const readIndex = vi.fn(async () => ({ type: "confirmed", term: 7, index: 1, byLease: false }));
   const server = await lab.server({ handlers: { readIndex } });
-  const extensions = /quorate-(times|lock-fence|read-confirmation): 1\r\n/g;
+  const extensions = /quorate-(times|read-confirmation): 1\r\n/g;
   let isOld = false;
+  let responses = "";
   const proxy = await lab.raw((near) => {
     const far = connect(server.port, "127.0.0.1").on("error", () => {});
     near.on("close", () => far.destroy()).pipe(far);
     far.setEncoding("latin1").on("data", (text: string) => {
+      responses += text;
       near.write(isOld ? text.replace(extensions, "") : text, "latin1");
     });
   });
   const { transport } = lab.transport();
   transport.setPeers(new Map([[n2, proxy.url]]));
-  expect(transport.readsTimes(n2)).toBe(false);
-  expect(transport.fencesLocks(n2)).toBeNull();
+  expect(transport.supports(n2, "clusterTime")).toBe(false);
   const confirmation = { term: 7, epoch: 3, lastIndex: 9 };
   const receivedConfirmation = async () => {
     await transport.calls.readIndex(n2, { mayLease: false, confirmation }, 10_000);
@@ -95,10 +96,11 @@ test("a peer's headers say which extensions of the protocol it supports", async 
       await until("the heartbeat arrives", () => server.received.length === 1);
       expect(server.received.pop().time).toBe(isOld ? undefined : time);
     }
-    expect(transport.readsTimes(n2)).toBe(!isOld);
-    expect(transport.fencesLocks(n2)).toBe(!isOld);
+    expect(transport.supports(n2, "clusterTime")).toBe(!isOld);
     expect(await receivedConfirmation()).toEqual(isOld ? undefined : confirmation);
   }
+  // This header would make a member of 0.9.0 delete a lock's key late.
+  expect(responses).not.toContain("quorate-lock-fence");
 });
 
 test("requests to a version 0.1 peer are sent one at a time", async () => {

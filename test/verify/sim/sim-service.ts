@@ -23,6 +23,7 @@ import { DivergenceCheck } from "../../../src/service/cluster/divergence.ts";
 import type { ConsistencyCheck } from "../../../src/service/cluster/consistency-check.ts";
 import { KvService, type KvServiceDeps, type ServedNode } from "../../../src/service/kv-service.ts";
 import { LeaderWatch } from "../../../src/service/cluster/leader-watch.ts";
+import { NO_CAPABILITIES } from "../../../src/net/peer/capabilities.ts";
 import { PEER_CALLS, type PeerCalls } from "../../../src/net/peer/peer-calls.ts";
 import { PeerCallError } from "../../../src/net/peer/peer-link.ts";
 import type { EventQueue } from "./events.ts";
@@ -92,8 +93,7 @@ export class SimServices {
       peerUrlOf: () => null,
       scrubStatus: () => life.scrub.counters(),
       capacity: () => this.deps.capacity(life),
-      fencesLocks: () => true,
-      readsTimes: () => this.deps.network.oldNodes.size === 0,
+      supports: () => this.deps.network.oldNodes.size === 0,
       formatOf: () => FORMAT,
       wallClock: this.deps.wallClock && (() => this.deps.wallClock(node)),
       audit: null,
@@ -227,7 +227,7 @@ export class SimServices {
   private readIndexHandler(from: NodeId, to: NodeId, request: ReadIndexRequest) {
     const { oldNodes } = this.deps.network;
     const isOld = oldNodes.has(from) || oldNodes.has(to);
-    const sent = isOld ? PEER_CALLS.readIndex.extension.without(request) : request;
+    const sent = isOld ? PEER_CALLS.readIndex.adapt(request, NO_CAPABILITIES) : request;
     const commits = [...this.nodes.values()].map(({ life }) => life?.raft.core.log.committed ?? 0);
     const committed = Math.max(...commits);
     return async (asked: LeaderNode) => {

@@ -100,7 +100,7 @@ export const followerReads: readonly Mutation[] = [
     edits: [
       {
         file: "src/net/peer/peer-link.ts",
-        from: "isRead ? request : extension.without(request)",
+        from: "call.adapt?.(request, capabilities) ?? request",
         to: "request",
       },
     ],
