@@ -108,7 +108,7 @@ export function createPeerServer(options: PeerServerOptions): PeerServer {
     return reply.code(404).send({ code: "ROUTE_NOT_FOUND", error });
   });
   addCalls(app, options);
-  addStreams(app, { ...options, idleTimeoutMs: limits.keepAliveTimeoutMs, senderOf });
+  addStreams(app, { ...options, idleTimeoutMs: limits.headersTimeoutMs, senderOf });
   return { app, listener };
 }
 

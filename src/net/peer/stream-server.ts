@@ -14,7 +14,7 @@ import { HANDLED, FORMAT_HEADER, PING, REFUSED, STREAM_PATH, STREAM_PROTOCOL } f
 export interface StreamServerOptions extends PeerRequestDeps {
   readonly admission: Admission;
   readonly format: number;
-  /** A stream that is idle for this long is closed. */
+  /** A stream that is idle for this long is closed, so that a cut link delivers no late write. */
   readonly idleTimeoutMs: number;
   senderOf(request: FastifyRequest): Sender;
   readonly onStream?: (from: NodeId) => void;

@@ -82,6 +82,12 @@ describe("a peer stream ends", () => {
     await until("another connection is tried", () => hung.sockets.length === 2);
   });
 
+  test("after one request timeout of silence, so that no late write is accepted", async () => {
+    const limits = { headersTimeoutMs: 1_000, keepAliveTimeoutMs: 3_600_000 };
+    const { onUnreachable } = await streaming(await lab.server({ limits }));
+    await until("the peer has closed the stream", () => onUnreachable.mock.calls.length === 1);
+  });
+
   test("when the peer closes it, and in-flight calls have an unknown outcome", async () => {
     const isAsked = vi.fn<() => void>();
     const never = new Promise<never>(() => {});
