@@ -1,6 +1,7 @@
 /** One node's service layer, shared by the HTTP and etcd APIs. */
 import type { Clock } from "../lib/clock.ts";
 import { rangeRequirement, leaseKeyRequirements } from "../core/kv/auth/authorize.ts";
+import type { AccessRefusal } from "../core/kv/auth/users.ts";
 import type { PlainCommand, Quota } from "../core/kv/commands/command.ts";
 import type { ClusterIds } from "../core/kv/format.ts";
 import type { Lease } from "../core/kv/leases.ts";
@@ -339,7 +340,7 @@ export class KvService {
     const watch = this.watches.open({
       ...options,
       client: call.client,
-      isPermitted: () => permissions.refusalOf(call, need) === null,
+      reasonToEnd: () => (permissions.refusalOf(call, need)?.code ?? null) as AccessRefusal | null,
       endsAt: this.#tokenExpiryOf(call),
     });
     if (typeof watch === "string") {

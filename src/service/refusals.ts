@@ -43,6 +43,11 @@ export function isAuthError(code: KvRefusal): code is AuthRefused {
   return code in AUTH_TEXTS;
 }
 
+/** Whether a client with valid credentials can continue by signing in again. */
+export function needsSignIn(code: string): code is "AUTH_REQUIRED" | "AUTH_OUTDATED" {
+  return code === "AUTH_REQUIRED" || code === "AUTH_OUTDATED";
+}
+
 /** `user` is the user's name as a byte string. `need` is the missing permission, if known. */
 export function accessRefused(
   code: AuthRefused,

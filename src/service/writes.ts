@@ -36,7 +36,6 @@ import {
   noSpace,
   refusalError,
 } from "./refusals.ts";
-import { userOf } from "../net/request/call.ts";
 import type { Actor, Permissions } from "./auth/permissions.ts";
 import { validateReplayedResult } from "./idempotent-replay.ts";
 
@@ -109,7 +108,7 @@ export class Writer {
     const { permissions } = this.#deps;
     permissions.authorize(actor, "user");
     if (hasAlarm(this.#deps.store.alarms, "corrupt") && command.type !== "auth") throw corrupt();
-    const author = userOf(actor);
+    const author = permissions.currentUserOf(actor);
     const whole = author === null ? command : ({ type: "as", author, command } as const);
     const problem = validateCommand(whole, this.#deps.valueBytesMax);
     if (problem !== null) throw new ServiceError(problem.code, problem.message);

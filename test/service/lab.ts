@@ -18,6 +18,7 @@ import type { Transport } from "../../src/core/driver/interfaces.ts";
 import { configurationOf } from "../../src/core/raft/membership.ts";
 import type { Message } from "../../src/core/raft/message.ts";
 import type { NodeId, Term } from "../../src/core/raft/types.ts";
+import type { SignedTokens } from "../../src/service/auth/credentials.ts";
 import {
   acceptForward,
   acceptMembershipRequest,
@@ -62,6 +63,7 @@ export interface PeerCall {
 }
 
 export interface LabOptions {
+  readonly signedTokens?: SignedTokens | null;
   readonly limits?: Partial<ServiceLimits>;
   readonly unappliedEntriesMax?: number;
   /** The duration of the leader's read lease. By default there is none. */
@@ -240,7 +242,7 @@ export class Lab {
       peerUrlOf: () => null,
       scrubStatus: () => ({ rounds: 2, damages: 1 }),
       audit: null,
-      signedTokens: null,
+      signedTokens: this.#options.signedTokens ?? null,
     });
     return { id, node, core: raft.core, disk, wal: opened.wal, store, service, leaders };
   }

@@ -32,8 +32,8 @@ export interface WatchOptions {
   readonly progressMs?: number;
   /** Whether the watch ends when the node is behind, or has no leader. Default: true. */
   readonly needsLeader?: boolean;
-  /** See `Watcher.isPermitted`. Default: always permitted. */
-  readonly isPermitted?: () => boolean;
+  /** See `Watcher.reasonToEnd`. Default: always permitted. */
+  readonly reasonToEnd?: Watcher["reasonToEnd"];
   /** See `Watcher.endsAt`. Default: never. */
   readonly endsAt?: number;
 }
@@ -117,7 +117,7 @@ export class WatchHub {
   open(options: WatchOptions): Watch | WatchRefusal {
     const { selection, since, sink, client = "" } = options;
     const { progressMs = this.#limits.progressMs, needsLeader = true } = options;
-    const { isPermitted = () => true, endsAt = Number.POSITIVE_INFINITY } = options;
+    const { reasonToEnd = () => null, endsAt = Number.POSITIVE_INFINITY } = options;
     const { messageBytes = this.#limits.sliceBytes } = options;
     const refusal = this.refusal(since, client);
     if (refusal !== null) return refusal;
@@ -133,7 +133,7 @@ export class WatchHub {
         client,
         progressMs,
         needsLeader,
-        isPermitted,
+        reasonToEnd,
         endsAt,
       },
       this.#deps.clock.now(),
@@ -203,9 +203,17 @@ export class WatchHub {
   /** Ends watches that lost permission. Runs before events are sent, once for many auth changes. */
   #endForbidden(): void {
     this.#mustCheckPermissions = false;
+    const ended = new Map<Watcher, WatchFailure["code"]>();
     for (const watcher of this.#watchers) {
-      if (!watcher.isPermitted()) this.#fail(watcher, "PERMISSION_DENIED");
+      const code = watcher.reasonToEnd();
+      if (code === null) continue;
+      ended.set(watcher, code);
+      // The client resumes from this progress, because its last event may be compacted.
+      const mayResume = code !== "PERMISSION_DENIED" && watcher.state === "synced";
+      if (mayResume && !watcher.isFull) this.#live.sendProgress(watcher);
     }
+    // One failure can close a stream that other watchers share.
+    for (const [watcher, code] of ended) if (watcher.state !== "closed") this.#fail(watcher, code);
   }
 
   #onRestored(): void {
@@ -288,7 +296,7 @@ export class WatchHub {
     const { keepAliveMs, stallMs } = this.#limits;
     const { fullSince } = watcher;
     if (this.#deps.store.clusterTime >= watcher.endsAt) {
-      this.#fail(watcher, "PERMISSION_DENIED");
+      this.#fail(watcher, "AUTH_OUTDATED");
       return true;
     }
     if (fullSince !== null && now - fullSince >= stallMs) {

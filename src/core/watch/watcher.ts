@@ -1,5 +1,6 @@
 /** The state of one watcher, its sink interface, and the groups in which watchers share events. */
 import type { Meter } from "../../lib/sliding-window.ts";
+import type { AccessRefusal } from "../kv/auth/users.ts";
 import type { Batch, Fragment } from "./batch.ts";
 import type { EventRun } from "./delete-run.ts";
 import type { Selection } from "./selection.ts";
@@ -8,10 +9,10 @@ import type { Selection } from "./selection.ts";
  * Why a watch ended. REVISION_COMPACTED: its next changes are compacted. PERMISSION_DENIED: the
  * client may no longer read the keys. NO_LEADER: this node has no leader, or is far behind it.
  * After NO_LEADER or SHUTTING_DOWN, the client can resume from its last event, later or on another
- * node.
+ * node. After AUTH_REQUIRED or AUTH_OUTDATED, it must first sign in again.
  */
 export interface WatchFailure {
-  readonly code: "REVISION_COMPACTED" | "NO_LEADER" | "SHUTTING_DOWN" | "PERMISSION_DENIED";
+  readonly code: "REVISION_COMPACTED" | "NO_LEADER" | "SHUTTING_DOWN" | AccessRefusal;
   /** The oldest and the newest revision that this node can serve. */
   readonly oldest: number;
   readonly current: number;
@@ -54,7 +55,7 @@ export type WatcherOptions = Pick<
   | "client"
   | "progressMs"
   | "needsLeader"
-  | "isPermitted"
+  | "reasonToEnd"
   | "endsAt"
 >;
 
@@ -85,8 +86,8 @@ export class Watcher {
   /** Whether the watch ends when the node is behind, or has no leader. */
   readonly needsLeader: boolean;
   readonly openedAt: number;
-  /** Whether the client may still read these keys. Called after users or roles change. */
-  readonly isPermitted: () => boolean;
+  /** Null if the client may still read these keys. Called after users or roles change. */
+  readonly reasonToEnd: () => AccessRefusal | null;
   /** The cluster time at which the client's token expires, which ends the watch. */
   readonly endsAt: number;
   /** When the last event was sent. */
@@ -101,7 +102,7 @@ export class Watcher {
     this.client = options.client;
     this.progressMs = options.progressMs;
     this.needsLeader = options.needsLeader;
-    this.isPermitted = options.isPermitted;
+    this.reasonToEnd = options.reasonToEnd;
     this.endsAt = options.endsAt;
     this.cursor = options.cursor;
     this.openedAt = now;

@@ -86,6 +86,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
   readonly #isBidi: boolean;
   readonly #inbound: InboundQueue;
   #scope: RequestScope | null = null;
+  #author: Call["author"] = null;
   #output: OutputState = "open";
   #endsAtDeadline = false;
   /** The total time spent waiting for other clients, and the start of the current wait. */
@@ -139,12 +140,14 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     const slackMs = this.#endsAtDeadline ? DEADLINE_SLACK_MS : 0;
     const waitMs = access.waitMs(served.method, (timeoutMs ?? DEFAULT_TIMEOUT_MS) + slackMs);
     const deadline = (this.renewDeadline() + waitMs) as Millis;
-    const author = access.authInfoFor(served.method, this.#authRequest);
+    // Only a stream of requests is authenticated again. Any other call outlasts its token.
+    if (this.#author === null || this.#isBidi)
+      this.#author = access.authInfoFor(served.method, this.#authRequest);
     const { scope } = this;
     return {
       deadline,
       client,
-      author,
+      author: this.#author,
       idempotencyKey: null,
       mayForward: true,
       scope,

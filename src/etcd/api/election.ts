@@ -1,7 +1,6 @@
 /** etcd's Election service. */
 import { keyFromBytes } from "../../core/kv/mvcc/key.ts";
 import type { Operation } from "../../core/kv/commands/operation.ts";
-import { prefixRange } from "../../core/kv/mvcc/query.ts";
 import { must } from "../../lib/assert.ts";
 import type { Call } from "../../net/request/call.ts";
 import { deleteLockKey } from "../../service/locks/layout.ts";
@@ -14,9 +13,9 @@ import {
   firstKeyAfterOutage,
   firstKeyInQueue,
   waitUntilFirstInQueue,
-  watchChanges,
+  watchQueue,
 } from "./lock-queue.ts";
-import { joinQueue, putAgain, queuePrefix } from "./queue-entry.ts";
+import { joinQueue, putAgain } from "./queue-entry.ts";
 import { Code, RpcError } from "../../net/grpc/status.ts";
 import { entryElement, listResponse } from "./encoding.ts";
 
@@ -81,12 +80,9 @@ async function observe(
   name: Uint8Array,
 ): Promise<void> {
   let changed = Promise.withResolvers<void>();
-  watchChanges(backend, exchange, {
-    selection: {
-      ...prefixRange(queuePrefix(name)),
-      kinds: new Set(EVENT_KINDS),
-      withPrevious: false,
-    },
+  watchQueue(backend, exchange, {
+    name,
+    kinds: EVENT_KINDS,
     onChange: () => changed.resolve(),
     onEnd: (error) => exchange.end(error),
   });

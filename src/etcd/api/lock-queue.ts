@@ -3,63 +3,53 @@
  * key holds the lock. Keys that etcd clients create directly join the same queue.
  */
 import { prefixRange } from "../../core/kv/mvcc/query.ts";
+import { keyCompare } from "../../service/locks/layout.ts";
 import { oldestKeyQuery } from "../../service/locks/queues.ts";
+import { needsSignIn } from "../../service/refusals.ts";
 import type { Entry } from "../files/protobuf.ts";
-import type { Watch } from "../../core/watch/hub.ts";
-import type { Selection } from "../../core/watch/selection.ts";
+import type { EventKind } from "../../core/watch/selection.ts";
 import { notifyingSink } from "../../core/watch/notifying-sink.ts";
 import type { Call } from "../../net/request/call.ts";
 import { asServiceError } from "../../net/request/errors.ts";
 import type { Backend } from "./backend.ts";
 import type { CallContext } from "./exchange.ts";
 import { readCallOf } from "./kv.ts";
-import { claim, leaveQueue, type QueueEntry, queuePrefix } from "./queue-entry.ts";
+import {
+  isWaiting,
+  leaveQueue,
+  putAgain,
+  type QueueEntry,
+  queuePrefix,
+  runIf,
+} from "./queue-entry.ts";
 import { Code, RpcError } from "../../net/grpc/status.ts";
 import { etcdError } from "./errors.ts";
 import { waitForFirstSlice } from "../../net/request/slices.ts";
 
-const REMOVAL_EVENTS = new Set(["delete", "expire"] as const);
 /** The errors of a read that has waited in vain for a quorum. */
 const OUTAGE_ERRORS: ReadonlySet<string> = new Set(["NO_LEADER", "READ_TIMEOUT"]);
 
-/** Resolves when the key is first in the queue. If the wait fails, the key is removed. */
+/**
+ * Resolves when the queue has no older key. Rejects if the key is deleted or the client
+ * disconnects. If the wait fails, the key is removed.
+ */
 export async function waitUntilFirstInQueue(
   backend: Backend,
   place: QueueEntry,
   context: CallContext,
 ): Promise<void> {
-  try {
-    await untilOldest(backend, place, context);
-  } catch (error) {
-    await leaveQueue(place);
-    throw error;
-  }
-}
-
-/**
- * Resolves when the queue has no older key. Rejects if the key is deleted or the client
- * disconnects.
- */
-async function untilOldest(
-  backend: Backend,
-  place: QueueEntry,
-  context: CallContext,
-): Promise<void> {
-  const { name, key, createRevision, modRevision } = place;
-  const { service } = backend;
+  const { service, name, key, createRevision, modRevision } = place;
   let turn = Promise.withResolvers<void>();
   let problem: RpcError | null = null;
   const onEnd = (error: RpcError) => {
     problem = error;
     turn.resolve();
   };
-  const cancel = context.scope.onClose(() =>
-    onEnd(new RpcError(Code.canceled, "context canceled")),
-  );
-  const stopWaiting = service.locks.queues.whenFirstInQueue(queuePrefix(name), key, () =>
-    turn.resolve(),
-  );
-  let watch: Watch | null = null;
+  context.onClose(() => onEnd(new RpcError(Code.canceled, "context canceled")));
+  const stopWaiting = service.locks.queues.whenFirstInQueue(queuePrefix(name), key, () => {
+    if (!isWaiting(service, name, key)) turn.resolve();
+  });
+  let isWatching = false;
   try {
     for (;;) {
       const oldest = await firstKeyAfterOutage(backend, name, context);
@@ -68,24 +58,22 @@ async function untilOldest(
       if (oldest === null || oldest.createRevision >= createRevision) {
         if (oldest?.modRevision === modRevision) return;
         // Another call with this lease has put the key, and may have failed since.
-        if ((await claim(place, "keep", context.call)) !== null) return;
+        const exists = keyCompare(key, "createRevision", createRevision);
+        if ((await runIf(service, [exists, putAgain(key, "keep")], context.call)) !== null) return;
         throw etcdError("leaseNotFound");
       }
       // The watch ends the wait if the client loses permission or this node falls behind.
-      const selection = { key, kinds: REMOVAL_EVENTS, withPrevious: false };
-      watch ??= watchChanges(backend, context, {
-        selection,
-        onChange: () => turn.resolve(),
-        onEnd,
-      });
+      if (!isWatching) watchQueue(backend, context, { name, kinds: [], onChange: () => {}, onEnd });
+      isWatching = true;
       await context.waitUntimed(turn.promise);
       turn = Promise.withResolvers();
       if (problem !== null) throw problem as RpcError;
     }
+  } catch (error) {
+    await leaveQueue(place);
+    throw error;
   } finally {
-    cancel();
     stopWaiting();
-    watch?.close();
   }
 }
 
@@ -123,32 +111,43 @@ export async function firstKeyAfterOutage(
   }
 }
 
-interface ChangeSubscription {
-  readonly selection: Selection;
+interface QueueSubscription {
+  readonly name: Uint8Array;
+  readonly kinds: readonly EventKind[];
   readonly onChange: () => void;
   /** Called when the watch fails, such as on shutdown or when the client loses permission. */
   readonly onEnd: (error: RpcError) => void;
 }
 
 /**
- * Calls `onChange` for each change in the selection, until the call ends. As in etcd, the lack of a
+ * Calls `onChange` for each change of these kinds, until the call ends. As in etcd, the lack of a
  * leader does not end it. A call that requires a leader is ended by its own checks.
  */
-export function watchChanges(
-  backend: Backend,
+export function watchQueue(
+  { service }: Backend,
   context: CallContext,
-  { selection, onChange, onEnd }: ChangeSubscription,
-): Watch {
+  { name, kinds, onChange, onEnd }: QueueSubscription,
+): void {
+  const selection = {
+    ...prefixRange(queuePrefix(name)),
+    kinds: new Set(kinds),
+    withPrevious: false,
+  };
+  const open = (): void => {
+    const [since, progressMs] = [service.revision, Number.POSITIVE_INFINITY];
+    service.watch({ selection, since, progressMs, sink, needsLeader: false }, context.call);
+  };
   const sink = notifyingSink({
     onChange,
     onFailure: ({ code }) => {
-      onEnd(etcdError(code === "PERMISSION_DENIED" ? "permissionDenied" : "stopped"));
+      if (!needsSignIn(code))
+        return onEnd(etcdError(code === "PERMISSION_DENIED" ? "permissionDenied" : "stopped"));
+      // The call may have credentials that it has not needed so far. If not, this fails it.
+      context.scope.run(open);
+      onChange();
     },
     onAbort: () => onEnd(etcdError("stopped")),
   });
-  const progressMs = Number.POSITIVE_INFINITY;
-  const { service } = backend;
-  const since = service.revision;
   context.onClose(service.lag.whenBehindLeader(() => onEnd(etcdError("noLeader"))));
-  return service.watch({ selection, since, progressMs, sink, needsLeader: false }, context.call);
+  open();
 }

@@ -4,14 +4,17 @@
  * A call that fails deletes its key, which would otherwise take the lock unnoticed. On a node that
  * is cut off or behind, that delete can come after a retry with the same lease has got the lock
  * elsewhere. So each call puts the key, and the delete requires the mod revision of its own put.
+ * A client-side lock reuses the key without a put, so the delete is never repeated or postponed.
  */
 import type { PlainCommand } from "../../core/kv/commands/command.ts";
+import type { Compare } from "../../core/kv/commands/compare.ts";
 import type { Operation, ValueChoice } from "../../core/kv/commands/operation.ts";
 import { type Key, keyFromBytes } from "../../core/kv/mvcc/key.ts";
-import type { KeyValue, LeaseId } from "../../core/kv/mvcc/version.ts";
+import type { LeaseId } from "../../core/kv/mvcc/version.ts";
 import { must } from "../../lib/assert.ts";
 import { type Call, callWithTimeout } from "../../net/request/call.ts";
 import { asServiceError } from "../../net/request/errors.ts";
+import { cancelled } from "../../net/request/scope.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import { deleteLockKey, keyCompare } from "../../service/locks/layout.ts";
 import type { Backend } from "./backend.ts";
@@ -40,7 +43,7 @@ export interface QueueEntry {
   readonly modRevision: number;
   /** Whether it is certain that no earlier call has got the lock with this key. */
   readonly isUnused: boolean;
-  /** Kept for the delete. By then the node may be stopping, or the token may have expired. */
+  /** Kept for the delete. By then the node may be stopping. */
   readonly service: KvService;
   readonly actor: Pick<Call, "author" | "client">;
 }
@@ -68,58 +71,53 @@ export async function joinQueue(
     success: [{ type: "put", ...put, returnPrevious: false }],
     failure: [{ type: "get", key, limit: 1, keysOnly: true, countOnly: false }],
   };
-  for (;;) {
+  while (call.scope?.isClosed !== true) {
     const { txn, revision } = await service.write(create, call);
     const [result] = must(txn, "the transaction has no result").results;
     if (result?.type !== "get")
       return { ...entry, createRevision: revision, modRevision: revision, isUnused: true };
     // This put is separate, so that a retry which times out on a slow node prevents no delete.
-    const { createRevision } = must(result.items[0], "the key is missing");
-    const modRevision = await claim({ ...entry, createRevision }, value ?? "keep", call);
+    const { createRevision, modRevision: found } = must(result.items[0], "the key is missing");
+    const again = putAgain(key, value ?? "keep");
+    // The first attempt fails if a retry has overtaken this call, which may since be cancelled.
+    const modRevision =
+      (await runIf(service, [keyCompare(key, "modRevision", found), again], call)) ??
+      (await runIf(service, [keyCompare(key, "createRevision", createRevision), again], call));
     if (modRevision === null) continue;
-    const isUnused = keyAheadOf(entry) !== null;
-    return { ...entry, createRevision, modRevision, isUnused };
+    return { ...entry, createRevision, modRevision, isUnused: isWaiting(service, name, key) };
   }
+  throw cancelled();
 }
 
-/** The first key of the queue on this node, or null unless that is known to be another key. */
-function keyAheadOf({
-  service,
-  name,
-  key,
-}: Pick<QueueEntry, "service" | "name" | "key">): KeyValue | null {
-  const oldest = service.locks.queues.at(queuePrefix(name))?.oldest ?? null;
-  return oldest?.key === key ? null : oldest;
+/** Whether this node knows that the key exists, and that another key is ahead of it. */
+export function isWaiting({ locks: { queues } }: KvService, name: Uint8Array, key: Key): boolean {
+  return queues.has(key) && (queues.at(queuePrefix(name))?.oldest?.key ?? key) !== key;
 }
 
 export function putAgain(key: Key, value: ValueChoice): Operation {
   return { type: "put", key, value, lease: { kind: "keep" }, returnPrevious: false };
 }
 
-/** Protects the key from other calls' deletes. Returns the revision, or null if it is gone. */
-export async function claim(
-  { service, key, createRevision }: Pick<QueueEntry, "service" | "key" | "createRevision">,
-  value: ValueChoice,
+/** Runs the operation if the comparison succeeds. Returns its revision, or else null. */
+export async function runIf(
+  service: KvService,
+  [compare, operation]: readonly [Compare, Operation],
   call: Call,
 ): Promise<number | null> {
-  const compares = [keyCompare(key, "createRevision", createRevision)];
-  const success = [putAgain(key, value)];
-  const done = await service.write({ type: "txn", compares, success, failure: [] }, call);
+  // The key of a cancelled call may belong to its retry by now.
+  if (call.scope?.isClosed === true) throw cancelled();
+  const txn = { type: "txn", compares: [compare], success: [operation], failure: [] } as const;
+  const done = await service.write(txn, call);
   return done.txn?.succeeded === true ? done.revision : null;
 }
 
-/** Deletes the key of a failed call, in one attempt. */
+/** Deletes the key of a failed call. After one request timeout, it stays until its lease ends. */
 export async function leaveQueue(entry: QueueEntry): Promise<void> {
   const { service, key, modRevision, actor, isUnused } = entry;
   if (!isUnused) return;
-  const compares = [keyCompare(key, "modRevision", modRevision)];
-  const call = {
-    ...callWithTimeout(service.timeouts.requestMs, service.scheduler.clock),
-    ...actor,
-  };
-  await service
-    .write({ type: "txn", compares, success: [deleteLockKey(key)], failure: [] }, call)
-    .catch(asServiceError);
+  const call = callWithTimeout(service.timeouts.requestMs, service.scheduler.clock);
+  const isOwn = keyCompare(key, "modRevision", modRevision);
+  await runIf(service, [isOwn, deleteLockKey(key)], { ...call, ...actor }).catch(asServiceError);
 }
 
 async function grant(service: KvService, call: Call): Promise<LeaseId> {

@@ -8,6 +8,7 @@ import { bytesOfEvent, type Fragment } from "../../core/watch/batch.ts";
 import type { Watch as OpenWatch, WatchOptions, WatchRefusal } from "../../core/watch/hub.ts";
 import { EVENT_KINDS, type EventKind, type WatchEvent } from "../../core/watch/selection.ts";
 import type { WatchSink, WatchFailure } from "../../core/watch/watcher.ts";
+import { accessRefused, needsSignIn } from "../../service/refusals.ts";
 import type { Backend } from "./backend.ts";
 import type { Exchange, Handlers } from "./exchange.ts";
 import { encodeMessage, keyRangeOf } from "./messages.ts";
@@ -21,7 +22,7 @@ import {
   WatchResponseSchema,
 } from "../proto/etcd_pb.ts";
 import { asRpcError, etcdError, formatRpcError } from "./errors.ts";
-import { RpcError } from "../../net/grpc/status.ts";
+import { Code, RpcError } from "../../net/grpc/status.ts";
 import { MessageWriter, withHeader } from "./encoding.ts";
 import { entryFields, type FieldWriter } from "../files/protobuf.ts";
 
@@ -143,6 +144,10 @@ class WatchStream {
 
   onFailure(watch: StreamWatch, { code, oldest }: WatchFailure): void {
     if (code === "SHUTTING_DOWN") return this.#exchange.end(etcdError("stopped"));
+    if (needsSignIn(code)) {
+      // etcd's clients sign in and resume after this status, but never after a canceled watch.
+      return this.#exchange.end(new RpcError(Code.unavailable, accessRefused(code).message));
+    }
     this.#remove(watch);
     if (code === "PERMISSION_DENIED") return this.#cancel(watch.id, etcdError("permissionDenied"));
     this.#sendCompacted(watch.id, oldest);

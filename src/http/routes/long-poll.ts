@@ -175,7 +175,7 @@ export function waitForChange(
 function errorOf({ code }: WatchFailure): ServiceError | null {
   // Report a change, so that the current state is read again.
   if (code === "REVISION_COMPACTED") return null;
-  if (code === "PERMISSION_DENIED") return accessRefused(code);
   if (code === "NO_LEADER") return behindError();
-  return new ServiceError(code, "this node is shutting down");
+  if (code === "SHUTTING_DOWN") return new ServiceError(code, "this node is shutting down");
+  return accessRefused(code);
 }

@@ -104,7 +104,7 @@ export class Authenticator {
     const author = this.known(request);
     if (author !== undefined) return author;
     const signed = token && (await this.#deps.signedTokens?.verify(token));
-    if (signed) return this.#cache.add(token, signed.author, signed.leftMs);
+    if (signed) return this.#cache.add(token, this.#authInfoOf(signed.author), signed.leftMs);
     this.#deps.permissions.recordSignIn({ author: null, client }, "INVALID_TOKEN");
     throw new ServiceError("INVALID_TOKEN", "this token is invalid, has expired or was revoked");
   }
@@ -121,7 +121,7 @@ export class Authenticator {
     const { user, hash } = this.#accountOf(given.user);
     const credential = cacheKeyOf(given, client);
     // Capture the auth revision first, because the password may change during the check.
-    const author = this.#authInfoOf(user);
+    const author = this.#authInfoOf({ user });
     const isKnown = this.#lookUpCache(credential) !== undefined;
     const isCorrect =
       isKnown || (await this.#passwords.check({ user, password: given.password }, hash, client));
@@ -153,8 +153,13 @@ export class Authenticator {
     return { user, hash: this.#deps.store.users.users.get(user)?.passwordHash ?? null };
   }
 
-  #authInfoOf(user: string): AuthInfo {
-    return { user, authRevision: this.#deps.store.users.revision };
+  /** Without `authRevision`, the user has authenticated just now. */
+  #authInfoOf(signedIn: { readonly user: string; readonly authRevision?: number }): AuthInfo {
+    const { users, revision } = this.#deps.store.users;
+    const { user, authRevision = revision } = signedIn;
+    const account = users.get(user);
+    const isCurrent = account !== undefined && account.authRevision <= authRevision;
+    return { user, authRevision, passwordHash: isCurrent ? account.passwordHash : null };
   }
 
   #ownerOf(hash: string): AuthInfo | undefined {
@@ -162,7 +167,7 @@ export class Authenticator {
     const time = node.clusterTime();
     const token = store.users.tokens.find(hash, time);
     if (token === null) return undefined;
-    const author = this.#authInfoOf(token.user);
+    const author = this.#authInfoOf(token);
     const isSession = token.purpose === null;
     if (isSession && token.endsAt - time < token.ttlMs * RENEWAL_SHARE)
       this.#renew(hash, author).catch(store.guard.reporter("the renewal of a session"));

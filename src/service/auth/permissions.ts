@@ -2,7 +2,8 @@
  * Authorizes client requests and records them in the audit log, for both APIs. Commands that go
  * through the Raft log are authorized again when they are applied.
  */
-import type { AccessRequirement } from "../../core/kv/auth/users.ts";
+import { isSamePassword } from "../../core/kv/auth/password-hash.ts";
+import type { AccessRequirement, AuthInfo } from "../../core/kv/auth/users.ts";
 import type { PlainCommand } from "../../core/kv/commands/command.ts";
 import type { KvResult, KvStore } from "../../core/kv/store.ts";
 import { type AuditLog, type AuditAction, auditActionsOf } from "../audit.ts";
@@ -26,10 +27,26 @@ export class Permissions {
     this.#deps = deps;
   }
 
-  /** Returns the error for a denied permission, or null if this node's state grants it. */
-  refusalOf({ author }: Pick<Actor, "author">, need: AccessRequirement): ServiceError | null {
-    const refusal = author === "node" ? null : this.#deps.store.users.refusalOf(author, need);
-    return refusal === null ? null : accessRefused(refusal, userOf({ author })?.user, need);
+  /**
+   * Returns the error for a denied permission, or null if this node's state grants it.
+   *
+   * After each change of users, this also decides whether a watch, an observer or a waiter may
+   * continue. Such a call keeps its author, so it outlasts the session or JWT that it began with.
+   */
+  refusalOf(actor: Pick<Actor, "author">, need: AccessRequirement): ServiceError | null {
+    if (actor.author === "node") return null;
+    const author = this.currentUserOf(actor);
+    const refusal = this.#deps.store.users.refusalOf(author, need);
+    return refusal === null ? null : accessRefused(refusal, author?.user, need);
+  }
+
+  /** The user of a running call. Its sign-in remains valid if the same password is set again. */
+  currentUserOf(actor: Pick<Actor, "author">): AuthInfo | null {
+    const author = userOf(actor);
+    const user = author && this.#deps.store.users.users.get(author.user);
+    if (!user || user.authRevision <= author.authRevision) return author;
+    const isSame = isSamePassword(author.passwordHash ?? null, user.passwordHash);
+    return isSame ? { ...author, authRevision: user.authRevision } : author;
   }
 
   /** Throws a ServiceError unless this node's state grants all of the permissions. */

@@ -1,6 +1,6 @@
 /** Hashes and verifies passwords, and generates and hashes tokens. */
 import { hash, randomBytes, scrypt, timingSafeEqual } from "node:crypto";
-import { bcryptCostOf, withBcrypt } from "../../core/kv/auth/password-hash.ts";
+import { bcryptCostOf, extractBcryptHash, withBcrypt } from "../../core/kv/auth/password-hash.ts";
 import { bcrypt } from "./bcrypt.nodejs.ts";
 
 /**
@@ -12,6 +12,8 @@ const COST = { N: 2 ** 14, r: 8, p: 1 } as const;
 const BCRYPT_COST = 10;
 /** The length of a bcrypt hash's prefix: version, cost and salt. */
 const BCRYPT_SALT_CHARS = 29;
+/** bcrypt cannot tell passwords apart that share this many bytes. */
+const BCRYPT_BYTES_MAX = 72;
 const SALT_BYTES = 16;
 const HASH_BYTES = 32;
 /**
@@ -36,10 +38,20 @@ function derive(password: string, salt: Uint8Array): Promise<Buffer> {
   });
 }
 
-/** See kv/auth/password-hash.ts. The salt and the hash of scrypt are in base64url. */
-export async function hashPassword(password: string): Promise<string> {
+/**
+ * See kv/auth/password-hash.ts. The salt and the hash of scrypt are in base64url. If `current` is a
+ * hash of the same password, its bcrypt hash is kept, so that the user's running calls continue.
+ */
+export async function hashPassword(password: string, current?: string | null): Promise<string> {
+  const known = extractBcryptHash(current ?? "") ?? "";
+  const isComparable =
+    bcryptCostOf(known) === BCRYPT_COST && Buffer.byteLength(password) < BCRYPT_BYTES_MAX;
+  const isSame = isComparable && (await verifyPassword(password, known));
   const salt = randomBytes(SALT_BYTES);
-  const [derived, forEtcd] = await Promise.all([derive(password, salt), hashForEtcd(password)]);
+  const [derived, forEtcd] = await Promise.all([
+    derive(password, salt),
+    isSame ? known : hashForEtcd(password),
+  ]);
   const own = [SCHEME, salt.toString("base64url"), derived.toString("base64url")].join("$");
   return withBcrypt(own, forEtcd);
 }

@@ -77,13 +77,13 @@ export class UserAdmin {
 
   /** Enables authentication. `password`, if given, becomes root's password. */
   async enable(password: string | null, call: Call): Promise<void> {
-    const passwordHash = await this.#hash(password, call);
+    const passwordHash = await this.#hash("root", password, call);
     await this.change({ type: "enable", passwordHash }, call);
   }
 
   /** A user without a password authenticates with a certificate or a token. */
   async add(user: string, password: string | null, call: Call): Promise<void> {
-    const passwordHash = await this.#hash(password, call);
+    const passwordHash = await this.#hash(user, password, call);
     await this.change({ type: "addUser", user: nameToByteString(user), passwordHash }, call);
   }
 
@@ -96,7 +96,7 @@ export class UserAdmin {
     }: { readonly password: string | null; readonly roles: readonly string[] | null },
     call: Call,
   ): Promise<User> {
-    const passwordHash = await this.#hash(password, call);
+    const passwordHash = await this.#hash(user, password, call);
     const newRoles = roles?.map(nameToByteString) ?? null;
     const name = nameToByteString(user);
     return this.changeUser({ type: "putUser", user: name, passwordHash, newRoles }, call);
@@ -120,7 +120,7 @@ export class UserAdmin {
   }
 
   async setPassword({ user, password }: Password, call: Call): Promise<void> {
-    const passwordHash = await this.#hash(password, call);
+    const passwordHash = await this.#hash(user, password, call);
     await this.change({ type: "setPassword", user: nameToByteString(user), passwordHash }, call);
   }
 
@@ -261,9 +261,9 @@ export class UserAdmin {
   }
 
   /** Hashes a password. The caller's permission is checked first, because hashing is slow. */
-  async #hash(password: string | null, call: Call): Promise<string | null> {
+  async #hash(name: string, password: string | null, call: Call): Promise<string | null> {
     if (password === null) return null;
-    await this.#read("root", call, () => {});
+    const user = await this.#read("root", call, ({ users }) => users.get(nameToByteString(name)));
     if (password.length > PASSWORD_CHARS_MAX) {
       const text = `a password has at most ${PASSWORD_CHARS_MAX} characters`;
       throw new ServiceError("INVALID_PARAM", text);
@@ -271,7 +271,7 @@ export class UserAdmin {
     const hash = this.#hashQueue.then(() => {
       // Skip disconnected clients, whose queued hashes could delay the others for minutes.
       if (call.scope?.isClosed === true) throw cancelled();
-      return hashPassword(password);
+      return hashPassword(password, user?.passwordHash);
     });
     this.#hashQueue = hash.catch(() => {});
     return hash;

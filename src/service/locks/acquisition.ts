@@ -14,7 +14,7 @@ import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Call } from "../../net/request/call.ts";
 import { ServiceError } from "../../net/request/errors.ts";
 import type { LagMonitor } from "../cluster/lag-monitor.ts";
-import { behindError } from "../refusals.ts";
+import { behindError, needsSignIn } from "../refusals.ts";
 import {
   keyCompare,
   enqueueCommand,
@@ -123,6 +123,7 @@ export class Acquisition {
     const { waitMs, keepsPlace = false } = this.#request;
     const until = (clock.now() + waitMs) as Millis;
     for (;;) {
+      this.#deps.writer.authorizeWait(this.#request.name);
       const queue = queues.at(this.#prefix);
       const own = store.get(this.#key);
       if (this.#call.scope?.isClosed === true || queue === null) return this.#giveUp();
@@ -254,7 +255,8 @@ function withUnknownOutcome(error: unknown): unknown {
   if (error.code === "LOCK_HELD" || error.code === "SHUTTING_DOWN") return error;
   const isUnknown = error.outcome === "unknown";
   // Unlike other writes, a request for a lock is safe to repeat.
-  const retryable = isUnknown || error.retryable || error.code === "MEMBER_REMOVED";
+  const retryable =
+    isUnknown || error.retryable || error.code === "MEMBER_REMOVED" || needsSignIn(error.code);
   const code = isUnknown ? error.code : "COMMIT_TIMEOUT";
   const text = `the request for the lock stays in its queue: ${error.message}`;
   return new ServiceError(code, text, { cause: error, retryable });

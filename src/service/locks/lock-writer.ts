@@ -1,4 +1,5 @@
 /** Performs the writes and permission checks of one lock request, on behalf of its client. */
+import type { AccessRequirement } from "../../core/kv/auth/users.ts";
 import type { IdempotentCommand, PlainCommand } from "../../core/kv/commands/command.ts";
 import type { Compare } from "../../core/kv/commands/compare.ts";
 import type { Operation } from "../../core/kv/commands/operation.ts";
@@ -56,7 +57,16 @@ export class LockWriter {
 
   /** Requires read permission, because every lock response reveals the holder. */
   authorizeRead(name: string): void {
-    const need = { ...prefixRange(lockPrefix(name)), right: "read" } as const;
-    this.#deps.permissions.authorize(this.#actor, need);
+    this.#deps.permissions.authorize(this.#actor, readRequirement(name));
   }
+
+  /** Like `authorizeRead`, for a request that is already in the audit log. */
+  authorizeWait(name: string): void {
+    const refusal = this.#deps.permissions.refusalOf(this.#actor, readRequirement(name));
+    if (refusal !== null) throw refusal;
+  }
+}
+
+function readRequirement(name: string): AccessRequirement {
+  return { ...prefixRange(lockPrefix(name)), right: "read" };
 }

@@ -56,8 +56,10 @@ export class LockQueues {
 
   constructor(deps: LockQueuesDeps) {
     this.#deps = deps;
-    deps.store.listen(() => {
+    deps.store.listen((change) => {
       this.#last = null;
+      // Each waiter checks whether it may continue.
+      if (change === "users") this.wakeAll();
     });
   }
 

@@ -271,15 +271,15 @@ test("only a few overlapping ranges have a partly sent revision at any time", ()
 test("several auth changes cause a single permission check before the next event", () => {
   const fixture = new WatchFixture();
   apply(fixture.store, { type: "format", format: 2 });
-  const isPermitted = vi.fn(() => false);
+  const reasonToEnd = vi.fn(() => "PERMISSION_DENIED");
   const client = new FakeWatchClient();
-  fixture.openFor(client, { isPermitted });
+  fixture.openFor(client, { reasonToEnd });
   fixture.clock.pass(SETTLE_MS);
   fixture.put("a", "v");
   for (const role of "abc")
     apply(fixture.store, { type: "auth", change: { type: "addRole", role } });
   fixture.put("a", "secret");
   fixture.clock.pass(SETTLE_MS);
-  expect(isPermitted).toHaveBeenCalledTimes(1);
+  expect(reasonToEnd).toHaveBeenCalledTimes(1);
   expect([client.failure?.code, client.chunks]).toEqual(["PERMISSION_DENIED", []]);
 });

@@ -139,7 +139,7 @@ export interface OpenedWatch {
 interface OpenOptions
   extends Pick<
     WatchOptions,
-    "messageBytes" | "progressMs" | "needsLeader" | "isPermitted" | "endsAt"
+    "messageBytes" | "progressMs" | "needsLeader" | "reasonToEnd" | "endsAt"
   > {
   readonly selection: Partial<Selection>;
   readonly since: number;

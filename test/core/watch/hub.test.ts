@@ -256,7 +256,9 @@ describe("ending a watch", () => {
   test("a watch that loses read permission fails before its next event", () => {
     const fixture = new WatchFixture();
     let mayRead = true;
-    const opened = fixture.openFor(new FakeWatchClient(), { isPermitted: () => mayRead });
+    const opened = fixture.openFor(new FakeWatchClient(), {
+      reasonToEnd: () => (mayRead ? null : "PERMISSION_DENIED"),
+    });
     if (typeof opened === "string") throw new Error(`refused: ${opened}`);
     mayRead = false;
     apply(fixture.store, { type: "format", format: 2 });
@@ -276,7 +278,7 @@ describe("ending a watch", () => {
     expect(opened.client.failure).toBeNull();
     fixture.idle(1);
     fixture.clock.pass(SETTLE_MS);
-    expect(opened.client.failure).toMatchObject({ code: "PERMISSION_DENIED" });
+    expect(opened.client.failure).toMatchObject({ code: "AUTH_OUTDATED" });
   });
 
   test("a watcher paused by memory pressure gets no data and does not time out", () => {

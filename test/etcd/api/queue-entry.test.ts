@@ -48,6 +48,75 @@ async function start(method) {
 }
 
 describe.each([Lock.method.lock, Election.method.campaign])("$name", (method) => {
+  test.each(["isCutOff", "isBehind"])(
+    "a failed call sends its delete at once: %s",
+    async (state) => {
+      const { service, wait, cancel, hasKey } = await start(method);
+      const call = await wait();
+      vi.spyOn(
+        state === "isBehind" ? service.lag : service.leaderLoss,
+        state,
+        "get",
+      ).mockReturnValue(true);
+      await cancel(call);
+      await expect.poll(hasKey).toBe(false);
+    },
+  );
+
+  test("a delete that fails is not repeated", async () => {
+    const { client, service, wait, hasKey } = await start(method);
+    const call = await wait();
+    const write = vi.spyOn(service, "write");
+    write.mockRejectedValueOnce(new ServiceError("NO_LEADER", "none"));
+    service.watches.close();
+    expect(await call.ended()).toMatchObject({ code: Code.unavailable });
+    expect(write).toHaveBeenCalledTimes(1);
+    const { deadline } = write.mock.lastCall[1];
+    expect(deadline).toBeLessThanOrEqual(performance.now() + service.timeouts.requestMs);
+    await client.call(Lease.method.leaseGrant, { ID: 3n, TTL: 600n });
+    expect(write).toHaveBeenCalledTimes(2);
+    expect(hasKey()).toBe(true);
+  });
+
+  // The first write looks for the key, and the second puts a key that already exists.
+  test.each([1, 2])("a call that is cancelled during write %i spares its retry", async (held) => {
+    const { client, service, wait, cancelLate, unlock } = await start(method);
+    if (held === 2) await cancelLate(await wait());
+    const write = service.write.bind(service);
+    const resumed = Promise.withResolvers<void>();
+    let count = 0;
+    let abandoned = null;
+    vi.spyOn(service, "write").mockImplementation((command, call) => {
+      if (++count !== held) return write(command, call);
+      abandoned = { scope: call.scope, written: resumed.promise.then(() => write(command, call)) };
+      return abandoned.written;
+    });
+    const call = client.open(method).send({ name, lease: 2n });
+    call.stream.end();
+    await until("the write is held", () => abandoned);
+    call.stream.destroy();
+    await until("the call is cancelled", () => abandoned.scope.isClosed);
+    const retry = await wait();
+    const { revision } = service;
+    resumed.resolve();
+    await abandoned.written;
+    // Any further write of the cancelled call is ordered before this one.
+    await client.call(Lease.method.leaseGrant, { ID: 3n, TTL: 600n });
+    expect(service.revision).toBe(revision);
+    await unlock();
+    expect(await retry.ended()).toMatchObject(OK);
+  });
+
+  test("many concurrent calls with one lease all get the lock", async () => {
+    const { client, service, unlock } = await start(method);
+    const calls = Array.from({ length: 50 }, () => client.call(method, { name, lease: 2n }));
+    const write = vi.spyOn(service, "write");
+    await until("all calls wait", () => service.watches.count === calls.length);
+    expect(write.mock.calls.length).toBeLessThanOrEqual(3 * calls.length);
+    await unlock();
+    for (const result of await Promise.all(calls)) expect(result).toHaveProperty("header");
+  });
+
   test("a retry whose first write times out does not prevent the delete", async () => {
     const { client, service, wait, cancel, hasKey } = await start(method);
     const call = await wait();

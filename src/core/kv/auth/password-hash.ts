@@ -30,6 +30,12 @@ export function bcryptCostOf(hash: string): number | null {
   return cost >= BCRYPT_COST_MIN ? cost : null;
 }
 
+/** Setting a password again keeps its bcrypt hash, whereas a new password gets a new salt. */
+export function isSamePassword(before: string | null, after: string | null): boolean {
+  const bcrypt = extractBcryptHash(before ?? "");
+  return bcrypt !== null && bcrypt === extractBcryptHash(after ?? "");
+}
+
 export function withBcrypt(scrypt: string, bcrypt: string): string {
   return `${scrypt}$${bcrypt}`;
 }

@@ -22,6 +22,8 @@ export interface AuthInfo {
   readonly authRevision: number;
   /** The hash of the token used, if any. The command is refused if the token has been revoked. */
   readonly token?: string;
+  /** The user's stored password at the time of authentication. It is not part of a command. */
+  readonly passwordHash?: string | null;
 }
 
 export interface User {

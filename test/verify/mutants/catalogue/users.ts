@@ -118,6 +118,11 @@ export const userRights: readonly Mutation[] = [
     breaks: "A lock waiter learns the holder after its permission was revoked.",
     edits: [
       { file: "src/service/locks/acquisition.ts", from: "writer.authorizeRead(name);", to: "" },
+      {
+        file: "src/service/locks/lock-writer.ts",
+        from: "if (refusal !== null) throw refusal;",
+        to: "",
+      },
     ],
     tests: taken,
   },
@@ -143,7 +148,7 @@ export const userRights: readonly Mutation[] = [
     id: "K7-watch-outlives-the-right",
     breaks: "A watch continues after its user has lost read permission.",
     edits: [
-      { file: "src/core/watch/hub.ts", from: "if (!watcher.isPermitted())", to: "if (!watcher)" },
+      { file: "src/core/watch/hub.ts", from: "if (code === null) continue;", to: "continue;" },
     ],
     tests: ["test/core/watch/hub.test.ts"],
   },

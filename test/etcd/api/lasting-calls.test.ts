@@ -1,0 +1,234 @@
+/** Which long-lived calls outlast which changes of users, over gRPC, the gateway and HTTP. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { Election } from "../../../src/etcd/proto/election_pb.ts";
+import { Watch } from "../../../src/etcd/proto/etcd_pb.ts";
+import { Lock } from "../../../src/etcd/proto/lock_pb.ts";
+import { Code } from "../../../src/net/grpc/status.ts";
+import { openSignedTokens } from "../../../src/server/signed-tokens.ts";
+import { putOf, within } from "../../service/lab.ts";
+import { until } from "../../support/until.ts";
+import { startEtcdSite } from "./etcd-site.ts";
+import { RpcClient } from "./rpc-client.ts";
+
+const PASSWORD = "first";
+const ALL_KEYS = { right: "readwrite", key: "\0", end: null };
+const LEASE = 7;
+const AFTER = "after";
+
+const CONTINUES = "continues";
+/** The call ends with an error after which its client signs in again and resumes. */
+const SIGN_IN = "asks for a sign-in";
+const DENIED = "is denied";
+
+function outcomeOf(error: string) {
+  if (/user name is empty|auth store is old|invalid auth token/.test(error)) return SIGN_IN;
+  if (/sign in again|authentication is required|AUTH_REQUIRED|AUTH_OUTDATED/.test(error))
+    return SIGN_IN;
+  return /permission/i.test(error) ? DENIED : error;
+}
+
+/** Returns a function that reads all text that an HTTP request has received so far. */
+function send({ site, token }, method, path, body?) {
+  let text = "";
+  const headers = token === null ? {} : { authorization: token };
+  const request = site.request(method, path, { ...headers, "content-type": "application/json" });
+  request.on("response", (response) => response.on("data", (chunk) => (text += chunk)));
+  request.end(body && JSON.stringify(body));
+  return () => text;
+}
+
+function open({ client, token }, method, request) {
+  return client.open(method, token === null ? {} : { authorization: token }).send(request);
+}
+
+function etcdWaiter(method) {
+  return (app, name) => {
+    const call = open(app, method, { name: Buffer.from(name), lease: BigInt(LEASE) });
+    call.stream.end();
+    return () =>
+      call.status && (call.status.code === 0 ? CONTINUES : outcomeOf(call.status.message));
+  };
+}
+
+const isAfter = (entry) => entry !== undefined && Buffer.from(entry.value).toString() === AFTER;
+
+/**
+ * Each call waits for a change of the key `NAME/first`: a waiter for its deletion, and any other
+ * call for the value `AFTER`. It returns a function that reads its outcome, or null before that.
+ */
+const CALLS = {
+  watch(app, name) {
+    const createRequest = { key: Buffer.from(`${name}/first`) };
+    const call = open(app, Watch.method.watch, {
+      requestUnion: { case: "createRequest", value: createRequest },
+    });
+    return () => {
+      if (call.received.some(({ events }) => isAfter(events[0]?.kv))) return CONTINUES;
+      const canceled = call.received.find((response) => response.canceled);
+      // etcd's clients do not resume a watch that was canceled, whatever the reason.
+      if (canceled !== undefined) return DENIED;
+      return call.status && (call.status.code === Code.unavailable ? SIGN_IN : call.status.message);
+    };
+  },
+  gatewayWatch(app, name) {
+    const text = send(app, "POST", "/v3/watch", { create_request: { key: btoa(`${name}/first`) } });
+    return () => {
+      if (text().includes(btoa(AFTER))) return CONTINUES;
+      if (text().includes('"canceled"')) return DENIED;
+      return text().includes(`"code":${Code.unavailable}`) ? SIGN_IN : null;
+    };
+  },
+  observer(app, name) {
+    const call = open(app, Election.method.observe, { name: Buffer.from(name) });
+    call.stream.end();
+    return () => {
+      if (call.received.some(({ kv }) => isAfter(kv))) return CONTINUES;
+      return call.status && outcomeOf(call.status.message);
+    };
+  },
+  lockWaiter: etcdWaiter(Lock.method.lock),
+  campaignWaiter: etcdWaiter(Election.method.campaign),
+  httpWatch(app, name) {
+    const text = send(app, "GET", `/v1/watch?key=${name}/first`);
+    return () => {
+      if (text().includes(AFTER)) return CONTINUES;
+      return text().includes("event: error") ? outcomeOf(text()) : null;
+    };
+  },
+  longPoll(app, name) {
+    const text = send(app, "GET", `/v1/kv/${name}/first?wait=60s&since=${app.revision}`);
+    return () => (text().includes(`"${AFTER}"`) ? CONTINUES : text() && outcomeOf(text()));
+  },
+  httpWaiter(app) {
+    const text = send(app, "POST", "/v1/locks/job", { owner: "app", ttl: 60, wait: 60 });
+    return () => {
+      if (text() === "") return null;
+      const { token, error, retryable } = JSON.parse(text());
+      if (token !== undefined) return CONTINUES;
+      return retryable ? SIGN_IN : outcomeOf(error).replace(SIGN_IN, error);
+    };
+  },
+};
+const NAMES = Object.keys(CALLS);
+const ETCD_WAITERS = ["lockWaiter", "campaignWaiter"];
+
+const ROOT = { user: "root", authRevision: Number.MAX_SAFE_INTEGER };
+const root = () => ({ ...within(60_000), author: ROOT });
+const change = (wanted) => (site) => site.service.users.change(wanted, root());
+const setPassword = (password) => (site) =>
+  site.service.users.setPassword({ user: "app", password }, root());
+const enable = change({ type: "enable", passwordHash: null });
+const disable = change({ type: "disable" });
+const grant = change({ type: "grantPermission", role: "app", permission: ALL_KEYS });
+const revoke = change({ type: "revokePermission", role: "app", range: ALL_KEYS });
+const deleteUser = change({ type: "deleteUser", user: "app" });
+const addUser = ({ service }) =>
+  service.users.put("app", { password: PASSWORD, roles: ["app"] }, root());
+const expireTokens = ({ node }) => vi.spyOn(node.store.users.tokens, "find").mockReturnValue(null);
+
+/** The name, the client's credentials, the steps, and the outcome of every call. */
+const EVENTS = [
+  ["a session expires", "session", [expireTokens], CONTINUES],
+  ["the same password is set", "session", [setPassword(PASSWORD)], CONTINUES],
+  ["the same password is set", "JWT", [setPassword(PASSWORD)], CONTINUES],
+  ["the user is put again", "password", [addUser, addUser], CONTINUES],
+  ["authentication is disabled and enabled", "session", [disable, enable], CONTINUES],
+  ["authentication is enabled", "no credentials", [enable], SIGN_IN],
+  ["another password is set", "session", [setPassword("second")], SIGN_IN],
+  ["another password is set", "JWT", [setPassword("second")], SIGN_IN],
+  ["the same password is set", "API token", [setPassword(PASSWORD)], SIGN_IN],
+  ["the permission is revoked and granted again", "session", [revoke, grant], DENIED],
+  ["the user is deleted and added again", "session", [deleteUser, addUser], DENIED],
+];
+
+async function jwt() {
+  const folder = mkdtempSync(join(tmpdir(), "quorate-jwt-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  writeFileSync(join(folder, "key"), "k".repeat(64));
+  return openSignedTokens(`jwt,sign-method=HS256,priv-key=${join(folder, "key")},ttl=10m`);
+}
+
+async function tokenFor({ service }, credentials) {
+  if (credentials === "no credentials") return null;
+  if (credentials === "API token") {
+    const wanted = { user: "app", purpose: "test", ttlMs: 600_000 };
+    return (await service.users.createToken(wanted, root())).token;
+  }
+  if (credentials === "password") return `Basic ${btoa(`app:${PASSWORD}`)}`;
+  return service.users.login({ user: "app", password: PASSWORD }, root());
+}
+
+async function start(credentials) {
+  const site = await startEtcdSite({ signedTokens: credentials === "JWT" ? await jwt() : null });
+  const client = new RpcClient(site.url);
+  onTestFinished(() => site.close());
+  onTestFinished(() => client.close());
+  const { service } = site;
+  await change({ type: "putRole", role: "app", isOperator: false, permissions: [ALL_KEYS] })(site);
+  await change({ type: "putUser", user: "root", passwordHash: null, newRoles: ["root"] })(site);
+  await addUser(site);
+  await service.write({ type: "grant", id: LEASE, ttlMs: 600_000 }, root());
+  for (const name of NAMES) await service.write(putOf(`${name}/first`, "before"), root());
+  await service.locks.acquire({ name: "job", owner: "first", ttlMs: 600_000, waitMs: 0 }, root());
+  if (credentials !== "no credentials") await enable(site);
+  return { site, client, token: await tokenFor(site, credentials), revision: service.revision };
+}
+
+test.each(EVENTS)("%s: a call with %s", async (_, credentials, steps, expected) => {
+  const app = await start(credentials);
+  const { site } = app;
+  const { service } = site;
+  const running = NAMES.map((name) => CALLS[name](app, name));
+  await until("all calls wait", () => {
+    return service.watches.count === NAMES.length - 1 && service.locks.queues.has("locks/job/app");
+  });
+  for (const step of steps) await step(site);
+  for (const name of NAMES) {
+    const key = name === "httpWaiter" ? "locks/job/first" : `${name}/first`;
+    const remove = { type: "delete", key, conditions: [], returnPrevious: false };
+    await service.write(name.endsWith("Waiter") ? remove : putOf(key, AFTER), root());
+  }
+  await until("all calls have an outcome", () => running.every((outcome) => outcome()));
+  expect(Object.fromEntries(NAMES.map((name, at) => [name, running[at]()]))).toEqual(
+    Object.fromEntries(NAMES.map((name) => [name, expected])),
+  );
+  // A waiter that signs in again must find its place in the queue.
+  if (expected === DENIED) return;
+  for (const name of ETCD_WAITERS) expect(service.locks.queues.has(`${name}/${LEASE}`)).toBe(true);
+});
+
+test("a watch that must sign in again can resume after a compaction", async () => {
+  const app = await start("no credentials");
+  const { service } = app.site;
+  const create = (key) => ({
+    requestUnion: { case: "createRequest", value: { key: Buffer.from(key) } },
+  });
+  const call = open(app, Watch.method.watch, create("a")).send(create("b"));
+  await call.response(1);
+  const { revision } = await service.write(putOf("other", "1"), root());
+  await service.write({ type: "compact", revision }, root());
+  await enable(app.site);
+  expect(await call.ended()).toMatchObject({ code: Code.unavailable });
+  expect(call.received.slice(2)).toMatchObject(
+    [0n, 1n].map((watchId) => ({ watchId, header: { revision: BigInt(revision) } })),
+  );
+});
+
+test("calls whose credentials were ignored continue when authentication is enabled", async () => {
+  const app = await start("no credentials");
+  const { service } = app.site;
+  app.token = await tokenFor(app.site, "API token");
+  const outcomes = [CALLS.lockWaiter(app, "lockWaiter"), CALLS.observer(app, "observer")];
+  outcomes.push(CALLS.longPoll(app, "longPoll"));
+  await until("all calls wait", () => service.watches.count === outcomes.length);
+  await enable(app.site);
+  const remove = { type: "delete", key: "lockWaiter/first", conditions: [], returnPrevious: false };
+  await service.write(remove, root());
+  for (const name of ["observer", "longPoll"])
+    await service.write(putOf(`${name}/first`, AFTER), root());
+  await until("all calls have an outcome", () => outcomes.every((outcome) => outcome()));
+  expect(outcomes.map((outcome) => outcome())).toEqual([CONTINUES, CONTINUES, CONTINUES]);
+});
