@@ -8,11 +8,11 @@ import { wallClockLogger } from "../service/cluster/wall-clock.ts";
 import { LeaderWatch } from "../service/cluster/leader-watch.ts";
 import type { Config } from "./config/config.ts";
 import {
-  fitToResources,
   followCpuLimit,
+  type LogLimits,
+  logLimits,
   quotaBytes,
   raftOptions,
-  segmentBytes,
   serviceSettings,
   snapshotLimits,
 } from "./config/sizing.ts";
@@ -68,7 +68,11 @@ export async function openNode(
 ): Promise<{ readonly parts: NodeComponents; readonly peerEvents: PeerEvents }> {
   const { jobs, log, requests } = context;
   // From here on, `config.name` is the node id, which can differ from the configured name.
-  const config = { ...fitToResources(context.config, disk.space()), name: self.id };
+  const config = { ...context.config, name: self.id };
+  const { total } = disk.space();
+  // The headroom knows the size of the disk, but exists only once the data is open.
+  let headroom: Headroom | null = null;
+  const limits = logLimits(config, () => headroom?.largestTotal ?? total);
   const peerRegistry = await openPeerRegistry(disk, log);
   const random = new Prng(randomBytes(16).toString("hex"));
   const { transport, peers, peerEvents } = createPeerTransport(
@@ -86,11 +90,15 @@ export async function openNode(
     identity: self.identity,
     newIncarnation,
     canRebuild: (found) => canRebuild(disk, config, found),
-    raft: { ...raftOptions(config, self.bootstrap), hasWatchers, pauseMs: followCpuLimit(jobs) },
+    raft: {
+      ...raftOptions(config, self.bootstrap, limits),
+      hasWatchers,
+      pauseMs: followCpuLimit(jobs),
+    },
     random,
-    snapshots: snapshotLimits(config),
+    snapshots: snapshotLimits(config, limits),
     resultsBytesMax: memoryLimits(config).results,
-    ...walOptions(config, store),
+    ...walOptions(config, store, limits),
     disk,
     runtime: runtimeOf(context),
     transport,
@@ -100,33 +108,44 @@ export async function openNode(
     onChange: (now, before) => raftEvents.emit("status", now, before),
     ...observersOf(context),
   });
+  headroom = opened.headroom;
   self.setIdentity(identity);
   self.start = opened.start;
   reportOpenedData({ damage, self, opened, peerRegistry }, config, log);
   self.peerUrl = ownPeerUrl(self, opened.node.currentMembers().configuration, config);
-  const service = new KvService({
-    node: opened.node,
-    store,
-    leaders,
-    calls: transport.calls,
-    ...sharedWithService(context),
-    scrubStatus: () => opened.scrub.counters(),
-    ...serviceOptions(config, { self, peers, transport, opened }, context),
-    warn: (line) => log.warn(line),
-    clusterIds: newClusterIds(self),
-    wallClock: Date.now,
-    foundedAt: foundedAt({ self, peerRegistry, opened, store }),
-  });
-  const parts = { disk, self, peerRegistry, transport, peers, opened, store, leaders, service };
+  const loaded = { disk, self, peerRegistry, transport, peers, opened, store, leaders };
+  const service = createService(config, loaded, context);
+  const parts = { ...loaded, service };
   listenToRaft(raftEvents, parts, context);
   forwardToRaft(peerEvents, parts);
   updatePeers(parts);
   return { parts, peerEvents };
 }
 
-function walOptions(config: Config, store: KvStore): WalOptions {
+function createService(
+  config: Config,
+  parts: Omit<NodeComponents, "service">,
+  context: Context,
+): KvService {
+  const { self, transport, opened, store, leaders } = parts;
+  return new KvService({
+    node: opened.node,
+    store,
+    leaders,
+    calls: transport.calls,
+    ...sharedWithService(context),
+    scrubStatus: () => opened.scrub.counters(),
+    ...serviceOptions(config, parts, context),
+    warn: (line) => context.log.warn(line),
+    clusterIds: newClusterIds(self),
+    wallClock: Date.now,
+    foundedAt: foundedAt(parts),
+  });
+}
+
+function walOptions(config: Config, store: KvStore, limits: () => LogLimits): WalOptions {
   return {
-    segmentBytesMax: segmentBytes(config),
+    segmentBytesMax: () => limits().segmentBytes,
     isArchived: config.backupTo !== null && durationMs(config.backupLogEvery) > 0,
     allowsFiller: () => store.format >= FORMAT_4,
   };

@@ -11,7 +11,12 @@ import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import { type OpenNode, openNode } from "../../src/core/driver/open-node.ts";
 import type { Transport } from "../../src/core/driver/interfaces.ts";
 import { waitUntilDurable, withLockedDisk } from "../../src/server/bootstrap/offline-disk.ts";
-import { raftOptions, SEGMENT_BYTES_MAX, snapshotLimits } from "../../src/server/config/sizing.ts";
+import {
+  logLimits,
+  raftOptions,
+  SEGMENT_BYTES_MAX,
+  snapshotLimits,
+} from "../../src/server/config/sizing.ts";
 import { memberOf } from "../../src/core/raft/membership.ts";
 import { ContentHash } from "../../src/service/content-hash.nodejs.ts";
 import type { Disk } from "../../src/core/storage/disk.ts";
@@ -45,11 +50,12 @@ const silent: Transport = { send: () => {}, sendSnapshot: () => {} };
 function open(disk: Disk, store: KvStore): Promise<OpenNode<KvResult>> {
   const identity = must(readIdentity(disk), "the identity file is missing");
   const config = configWith({ name: identity.id });
+  const limits = logLimits(config, () => Number.MAX_SAFE_INTEGER);
   return new Promise((resolve, reject) => {
     const options = {
-      raft: raftOptions(config, identity.bootstrap),
+      raft: raftOptions(config, identity.bootstrap, limits),
       random: new Prng("golden"),
-      snapshots: snapshotLimits(config),
+      snapshots: snapshotLimits(config, limits),
       segmentBytesMax: SEGMENT_BYTES_MAX,
       recoveringAs: null,
       disk,

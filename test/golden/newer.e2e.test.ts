@@ -23,7 +23,12 @@ import {
 import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import { openOrRepair } from "../../src/core/driver/repair.ts";
 import { readBackup } from "../../src/backup/read-backup.ts";
-import { raftOptions, SEGMENT_BYTES_MAX, snapshotLimits } from "../../src/server/config/sizing.ts";
+import {
+  logLimits,
+  raftOptions,
+  SEGMENT_BYTES_MAX,
+  snapshotLimits,
+} from "../../src/server/config/sizing.ts";
 import { waitUntilDurable, withLockedDisk } from "../../src/server/bootstrap/offline-disk.ts";
 import { recover } from "../../src/server/offline/recover.ts";
 import { type Entry, type EntryKind, makeEntry } from "../../src/core/raft/entry.ts";
@@ -196,15 +201,16 @@ async function newerState(disk: Disk): Promise<void> {
 function openError(folder: string): Promise<Error> {
   return withLockedDisk(folder, async (disk) => {
     const config = configWith({ name: n1 });
+    const limits = logLimits(config, () => Number.MAX_SAFE_INTEGER);
     const opened = await new Promise((resolve) => {
       const found = must(readIdentity(disk), "the identity file is missing");
       new PeerRegistry(disk).incarnationOf(n2);
       const options = {
         identity: found,
         newIncarnation: () => "another",
-        raft: raftOptions(config, found.bootstrap),
+        raft: raftOptions(config, found.bootstrap, limits),
         random: new Prng("newer"),
-        snapshots: snapshotLimits(config),
+        snapshots: snapshotLimits(config, limits),
         segmentBytesMax: SEGMENT_BYTES_MAX,
         disk,
         runtime: nodeClock,

@@ -1,6 +1,7 @@
 /** Opens a data directory: repairs the log, restores the snapshot, and creates the node. */
 import { must } from "../../lib/assert.ts";
 import { catchMalformed, type MalformedError, NewerFormatError } from "../../lib/bytes.ts";
+import { currentValue } from "../../lib/limit.ts";
 import type { Random } from "../../lib/random.ts";
 import type { RaftOptions } from "../raft/options.ts";
 import { Raft } from "../raft/raft.ts";
@@ -123,7 +124,8 @@ function readFiles<Result>(
 ): void {
   const { disk, raft } = options;
   const found = orStorageError(() => {
-    return { names: snapshotNames(disk), segments: segmentsToReadAhead(disk, raft.logBytesMax) };
+    const bytesMax = currentValue(raft.logBytesMax);
+    return { names: snapshotNames(disk), segments: segmentsToReadAhead(disk, bytesMax) };
   });
   if (found instanceof StorageError) return done(found);
   let files: Partial<ReadFiles> = {};

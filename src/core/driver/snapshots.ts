@@ -421,7 +421,7 @@ export class Snapshots {
     const fromBytes = this.growth.totalBytes;
     return (writtenBytes, next) => {
       const isUrgent = this.healing !== null || this.requests.length > 0 || headroom.shouldSave;
-      const roomBytes = core.options.logBytesMax - core.log.bytes;
+      const roomBytes = core.logBytesMax - core.log.bytes;
       const snapshot = { fromBytes, writtenBytes, stateBytes, roomBytes };
       if (!isUrgent && this.growth.shouldRest(snapshot, now()))
         after(REST_MS, () => this.isStopped || next());

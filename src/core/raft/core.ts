@@ -5,6 +5,7 @@
  * these files imports only those listed before it, and raft.ts dispatches inputs to them.
  */
 import { assert } from "../../lib/assert.ts";
+import { currentValue } from "../../lib/limit.ts";
 import { AnnouncedTimes } from "./announced-times.ts";
 import { CommitTimer } from "./commit-timer.ts";
 import { ConfigurationHistory } from "./configuration-history.ts";
@@ -180,9 +181,13 @@ export class Core {
     return this.role.kind === "follower" ? this.role.leader : null;
   }
 
+  get logBytesMax(): number {
+    return currentValue(this.options.logBytesMax);
+  }
+
   /** Whether the log must be shortened now. The other half is for the writes during a snapshot. */
   get isLogHalfFull(): boolean {
-    return this.log.bytes >= this.options.logBytesMax / 2;
+    return this.log.bytes >= this.logBytesMax / 2;
   }
 
   /**

@@ -41,7 +41,7 @@ export function onAppend(core: Core, m: MessageOf<"append">): void {
     return core.reply(m.from, { type: "appendRejected", prevIndex: m.prevIndex, hint, hintTerm });
   }
   // A full log waits for the snapshot that shortens it. The leader sends the entries again.
-  if (core.isSavingSnapshot && log.bytes > core.options.logBytesMax)
+  if (core.isSavingSnapshot && log.bytes > core.logBytesMax)
     return core.commitTimer.expectProgressBy(core.now);
   for (const entry of m.entries) {
     if (log.has(entry.index, entry.term)) continue; // Duplicate.

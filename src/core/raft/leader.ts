@@ -69,10 +69,10 @@ export function propose(core: Core, data: readonly Uint8Array[]): Position | Pro
  * leader gets a small allowance beyond the limit.
  */
 function isLogFull(core: Core, leader: Leader, bytes: number): boolean {
-  const { log, options } = core;
+  const { log, logBytesMax } = core;
   // No snapshot has to start before the log is half full, so a large entry could wait forever.
-  if (!core.isLogHalfFull || log.bytes + bytes <= options.logBytesMax) return false;
-  return leader.proposedBytes + bytes > Math.min(SPARE_BYTES_MAX, options.logBytesMax / 4);
+  if (!core.isLogHalfFull || log.bytes + bytes <= logBytesMax) return false;
+  return leader.proposedBytes + bytes > Math.min(SPARE_BYTES_MAX, logBytesMax / 4);
 }
 
 function isBusy(core: Core, leader: Leader, data: readonly Uint8Array[]): boolean {

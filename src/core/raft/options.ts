@@ -1,4 +1,5 @@
 /** The startup inputs of a Raft node: its options, and the state recovered from disk. */
+import type { Limit } from "../../lib/limit.ts";
 import type { Random } from "../../lib/random.ts";
 import type { Entries } from "./entry-list.ts";
 import type { Configuration, HardState, NodeId, Position, SnapshotMeta } from "./types.ts";
@@ -52,7 +53,7 @@ export interface RaftOptions {
    * The limit of the encoded log. Beyond it, a leader refuses proposals as `busy`, and a follower
    * waits for the snapshot that it is writing.
    */
-  readonly logBytesMax: number;
+  readonly logBytesMax: Limit;
   /** Proposals are also refused beyond this backlog of unapplied entries, to bound latency. */
   readonly unappliedEntriesMax: number;
   readonly unappliedBytesMax: number;

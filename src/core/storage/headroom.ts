@@ -5,6 +5,7 @@
  * Other programs may also fill the disk. So a reserve file is kept, and removed when the disk is
  * full, to make room for elections, deletes and compaction.
  */
+import { currentValue, type Limit } from "../../lib/limit.ts";
 import { type Disk, type DiskSpace, type OnDurable, RESERVE_FILE } from "./disk.ts";
 import type { SnapshotStore } from "./snapshots.ts";
 import type { Wal } from "./wal.ts";
@@ -20,7 +21,7 @@ export interface HeadroomDeps {
     readonly lastDeletedBytes: number;
   };
   /** The log never grows by more than this before there is a new snapshot. */
-  readonly logBytesMax: number;
+  readonly logBytesMax: Limit;
 }
 
 /** How often to call `check`. */
@@ -44,6 +45,8 @@ const BLOCK_WORDS = 128;
 export class Headroom {
   private readonly deps: HeadroomDeps;
   private isMakingReserve = false;
+  /** The size of the reserve file, while that exists. */
+  private reservedBytes = 0;
   private low = false;
   private fitsSnapshot = true;
   private wasteful = false;
@@ -99,8 +102,9 @@ export class Headroom {
     const { disk } = this.deps;
     const offset = reserveBytes(disk.space());
     const hasReserve = disk.list().includes(RESERVE_FILE);
-    const isTooLarge = hasReserve && disk.read(RESERVE_FILE, { offset, length: 1 }).length > 0;
-    if (isTooLarge) disk.replaceEnd(RESERVE_FILE, { offset, bytes: new Uint8Array() }, done);
+    const bytes = hasReserve ? disk.size(RESERVE_FILE) : 0;
+    this.reservedBytes = Math.min(bytes, offset);
+    if (bytes > offset) disk.replaceEnd(RESERVE_FILE, { offset, bytes: new Uint8Array() }, done);
     else done();
   }
 
@@ -118,7 +122,8 @@ export class Headroom {
     this.filesBytes = (snapshots.newest?.bytes ?? 0) + wal.counters().bytesOnDisk;
     const replaced = this.filesBytes - retained;
     const snapshot = Math.min(state.heldBytes, replaced);
-    const logBytesMax = Math.min(this.deps.logBytesMax, Math.max(LOG_BYTES_USUAL, snapshot));
+    const usualLogBytes = Math.max(LOG_BYTES_USUAL, snapshot);
+    const logBytesMax = Math.min(currentValue(this.deps.logBytesMax), usualLogBytes);
     const hasReserve = disk.list().includes(RESERVE_FILE);
     // Excludes the bytes of the last delete. The next change frees them, so they must not block
     // that change.
@@ -134,7 +139,10 @@ export class Headroom {
     wal.release(snapshots.releasable);
     const spare = (free - 2 * needed) * RETAINED_SHARE.spare;
     wal.limitRetained(Math.min(spare, this.last.total * RETAINED_SHARE.total));
-    if (!hasReserve && !this.low && !this.isMakingReserve) this.makeReserve(reserve);
+    // A larger reserve is written before the old one is removed, so it waits for ample space.
+    const shouldGrow = this.reservedBytes < reserve && !this.last.isUnknown && !isFilling;
+    if ((!hasReserve || shouldGrow) && !this.low && !this.isMakingReserve)
+      this.makeReserve(reserve);
   }
 
   private makeReserve(bytes: number): void {
@@ -146,7 +154,10 @@ export class Headroom {
     };
     const noise = incompressible();
     const write = (left: number): void => {
-      if (left === 0) return disk.rename(temporary, RESERVE_FILE, end);
+      if (left === 0) {
+        this.reservedBytes = bytes;
+        return disk.rename(temporary, RESERVE_FILE, end);
+      }
       // Makes each block unique, because some file systems deduplicate blocks.
       for (let at = 0; at < noise.length; at += BLOCK_WORDS) noise[at] = left;
       const piece = new Uint8Array(noise.buffer, 0, Math.min(left, PIECE_BYTES));

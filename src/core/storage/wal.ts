@@ -6,6 +6,7 @@
  * A write of filler counts as an append.
  */
 import { assert } from "../../lib/assert.ts";
+import { currentValue, type Limit } from "../../lib/limit.ts";
 import type { Entry } from "../raft/entry.ts";
 import type { Write } from "../raft/message.ts";
 import { asIndex, type HardState, type Index, type Position } from "../raft/types.ts";
@@ -34,7 +35,7 @@ export interface WalStart {
 
 export interface WalOptions {
   /** The log begins a new segment when the current one has this size. */
-  readonly segmentBytesMax: number;
+  readonly segmentBytesMax: Limit;
   /**
    * Whether the log may use format 2, which preallocates space with filler. Earlier releases cannot
    * read that format, so this must return false while a downgrade is possible. Defaults to false.
@@ -251,7 +252,7 @@ export class Wal {
     // A reset begins a new segment, so that all older ones can be removed.
     const begins =
       this.current === null ||
-      this.current.bytes >= this.options.segmentBytesMax ||
+      this.current.bytes >= currentValue(this.options.segmentBytesMax) ||
       content.reset !== null;
     const before = begins ? null : this.current;
     if (begins) this.fillerEnd = 0;
@@ -290,7 +291,8 @@ export class Wal {
 
   /** Writes filler after the last batch, unless unused filler remains or the segment is full. */
   private fill({ sequence, bytes: offset }: Segment, done: OnDurable): void {
-    const segmentEnd = Math.ceil(this.options.segmentBytesMax / SECTOR_BYTES) * SECTOR_BYTES;
+    const bytesMax = currentValue(this.options.segmentBytesMax);
+    const segmentEnd = Math.ceil(bytesMax / SECTOR_BYTES) * SECTOR_BYTES;
     const end = Math.min(offset + FILLER_BYTES, segmentEnd);
     if (offset < this.fillerEnd || offset >= end) return done();
     const name = segmentName(sequence);

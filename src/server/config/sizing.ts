@@ -15,7 +15,6 @@ import type { SnapshotLimits } from "../../core/driver/snapshots.ts";
 import type { Retention } from "../../core/kv/mvcc/retention.ts";
 import type { RaftOptions } from "../../core/raft/options.ts";
 import type { Configuration } from "../../core/raft/types.ts";
-import type { DiskSpace } from "../../core/storage/disk.ts";
 
 const MIB = 1024 * 1024;
 const GIB = 1024 * MIB;
@@ -120,16 +119,6 @@ function memoryRemedy(neededBytes: number): string {
     : "give the machine or container more memory";
 }
 
-/**
- * Caps `snapshotBytes` to fit the memory and the disk, and sets the disk quota to the disk size.
- * The limits of the log derive from these, and stay until the next start.
- */
-export function fitToResources(config: Config, { total }: DiskSpace): Config {
-  const most = Math.min(memoryLimits(config).log * LOG_SHARE, total * DISK_SHARE);
-  const snapshotBytes = Math.min(config.snapshotBytes, Math.floor(most));
-  return { ...config, snapshotBytes, diskQuotaBytes: total };
-}
-
 /** History is capped to leave disk space for the data. The caps follow the size of the disk. */
 function retentionOf(config: Config, diskBytes: () => number): Retention | null {
   if (config.historySeconds === 0) return null;
@@ -161,17 +150,34 @@ export function serviceSettings(config: Config, diskBytes: () => number) {
   };
 }
 
-/** The log size at which writes are refused. A snapshot starts at half of it at the latest. */
-function logBytesMax(config: Config): number {
-  const ofDisk = (config.diskQuotaBytes ?? UNLIMITED) * LOG_DISK_SHARE_MAX;
-  const ofQuota = Math.max(GIB, quotaBytes(config));
-  return Math.floor(Math.min(memoryLimits(config).log, ofDisk, ofQuota));
+export interface LogLimits {
+  /** The log size at which writes are refused. A snapshot starts at half of it at the latest. */
+  readonly bytesMax: number;
+  /** The setting `snapshotBytes`, capped to fit the memory and the disk. */
+  readonly snapshotBytes: number;
+  /** The WAL segment size. Large segments slow startup, and small ones fill the directory. */
+  readonly segmentBytes: number;
 }
 
-/** The WAL segment size. Large segments slow startup, and small ones fill the directory. */
-export function segmentBytes(config: Config): number {
-  const bytes = Math.max(SEGMENT_BYTES_MIN, Math.floor(logBytesMax(config) / LOG_SEGMENTS));
-  return Math.min(bytes, SEGMENT_BYTES_MAX, config.snapshotBytes);
+/** Returns the limits for the current size of the disk. Raft reads them for every proposal. */
+export function logLimits(config: Config, diskBytes: () => number): () => LogLimits {
+  let last: { readonly total: number; readonly limits: LogLimits } | null = null;
+  return () => {
+    const total = diskBytes();
+    if (last?.total !== total) last = { total, limits: logLimitsFor(config, total) };
+    return last.limits;
+  };
+}
+
+function logLimitsFor(config: Config, diskBytes: number): LogLimits {
+  const ofMemory = memoryLimits(config).log;
+  const ofQuota = Math.max(GIB, quotaBytes({ ...config, diskQuotaBytes: diskBytes }));
+  const bytesMax = Math.floor(Math.min(ofMemory, diskBytes * LOG_DISK_SHARE_MAX, ofQuota));
+  const snapshotBytesMax = Math.floor(Math.min(ofMemory * LOG_SHARE, diskBytes * DISK_SHARE));
+  const snapshotBytes = Math.min(config.snapshotBytes, snapshotBytesMax);
+  const usualSegmentBytes = Math.max(SEGMENT_BYTES_MIN, Math.floor(bytesMax / LOG_SEGMENTS));
+  const segmentBytes = Math.min(usualSegmentBytes, SEGMENT_BYTES_MAX, snapshotBytes);
+  return { bytesMax, snapshotBytes, segmentBytes };
 }
 
 /**
@@ -189,7 +195,11 @@ export function followCpuLimit(jobs: Jobs, readCores = cpuLimit): () => number {
   return () => PAUSE_CPU_MS / cores;
 }
 
-export function raftOptions(config: Config, bootstrap: Configuration): Omit<RaftOptions, "random"> {
+export function raftOptions(
+  config: Config,
+  bootstrap: Configuration,
+  limits: () => LogLimits,
+): Omit<RaftOptions, "random"> {
   return {
     id: config.name,
     bootstrap,
@@ -212,7 +222,7 @@ export function raftOptions(config: Config, bootstrap: Configuration): Omit<Raft
     // A turn applies fewer entries if they are slow.
     applyEntriesMax: 1024,
     // Snapshots start much earlier, so the log reaches this size only if they cannot be written.
-    logBytesMax: logBytesMax(config),
+    logBytesMax: () => limits().bytesMax,
     // About a second of writes. Clients that would wait longer get an error instead.
     unappliedEntriesMax: 20_000,
     unappliedBytesMax: 64 * MIB,
@@ -228,10 +238,12 @@ function leaseMs({ electionMs, leaseDrift }: Config): number {
   return Math.floor((electionMs * (100 - leaseDrift)) / (100 + leaseDrift));
 }
 
-export function snapshotLimits(config: Config): SnapshotLimits {
+export function snapshotLimits(config: Config, limits: () => LogLimits): SnapshotLimits {
   return {
     entries: config.snapshotEntries,
-    logBytes: config.snapshotBytes,
+    get logBytes(): number {
+      return limits().snapshotBytes;
+    },
     isAdaptive: !config.hasSnapshotLimits,
     // Keep recent entries, so that a briefly disconnected follower catches up without a snapshot.
     trailingEntries: Math.floor(config.snapshotEntries / 2),

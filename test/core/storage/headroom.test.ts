@@ -95,6 +95,28 @@ test("the reserve file shrinks when the quota is lowered", () => {
   expect(rig.disk.read(RESERVE_FILE).length).toBe(smaller / 32);
 });
 
+test("the reserve file grows with the disk, once there is ample space", () => {
+  check();
+  rig.disk.resize(4 * CAPACITY);
+  leaveFree(2 * LOG_BYTES_MAX - 1);
+  check();
+  expect([headroom.isLow, rig.disk.size(RESERVE_FILE)]).toEqual([false, RESERVE_BYTES]);
+  leaveFree(CAPACITY);
+  check();
+  expect(rig.disk.size(RESERVE_FILE)).toBe(4 * RESERVE_BYTES);
+});
+
+test.for([
+  ["is replaced if it is too small", RESERVE_BYTES - 1, 1],
+  ["is kept if it has the right size", RESERVE_BYTES, 0],
+] as const)("the reserve file of an earlier run %s", ([, bytes, renames]) => {
+  rig.disk.corrupt(RESERVE_FILE, new Uint8Array(bytes));
+  headroom.shrinkReserve(check);
+  check();
+  expect(rig.disk.size(RESERVE_FILE)).toBe(RESERVE_BYTES);
+  expect(rig.scheduler.began.filter((what) => what.startsWith("rename"))).toHaveLength(renames);
+});
+
 test("a write to a full disk without a reserve resumes once space is freed", () => {
   leaveFree(100);
   let isDone = false;

@@ -3,11 +3,13 @@ import { expect, test } from "vitest";
 import { KvStore } from "../../../src/core/kv/store.ts";
 import {
   largeQuotaWarning,
+  logLimits,
   quotaBytes,
   serviceSettings,
   smallMemoryWarning,
 } from "../../../src/server/config/sizing.ts";
 import { agesAt, apply, put } from "../../core/kv/fixtures.ts";
+import { configWith } from "./configuration.ts";
 
 test("a quota too large for the memory causes a warning that suggests a smaller one", () => {
   const usual = quotaBytes({ quotaBytes: null, diskQuotaBytes: null });
@@ -46,6 +48,19 @@ test("the limits of the history follow the size of the disk", () => {
   expect(retention).toMatchObject({ bytesMax: 4e6, scarceBytesMax: 1e6 });
   diskBytes = 320e6;
   expect(retention).toMatchObject({ bytesMax: 40e6, scarceBytesMax: 10e6 });
+});
+
+test("the limits of the log follow the size of the disk, up to their settings", () => {
+  let diskBytes = 32e6;
+  const limits = logLimits(
+    configWith({ "snapshot-bytes": "5000000", "log-memory-bytes": "30000000" }),
+    () => diskBytes,
+  );
+  expect(limits()).toEqual({ bytesMax: 4e6, snapshotBytes: 1e6, segmentBytes: 1e6 });
+  diskBytes = 64e6;
+  expect(limits()).toEqual({ bytesMax: 8e6, snapshotBytes: 2e6, segmentBytes: 2e6 });
+  diskBytes = 320e6;
+  expect(limits()).toEqual({ bytesMax: 30e6, snapshotBytes: 5e6, segmentBytes: 5e6 });
 });
 
 test("too little memory causes a warning that names the minimum", () => {
