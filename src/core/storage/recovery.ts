@@ -214,6 +214,8 @@ class SegmentWalker {
       if (read.kind === "filler") break;
       if (read.kind === "torn") {
         if (!isLast) return problem(offset, "a part of the batch is missing, yet more follows");
+        // The previous segment is removed only after this batch is durable.
+        if (this.chain === null) return problem(offset, "the segment's first batch is incomplete");
         this.tear = { sequence, offset, length: bytes.length - offset };
         // An append starts only after all earlier batches are durable.
         lastOffset = offset;
