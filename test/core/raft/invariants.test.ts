@@ -309,6 +309,21 @@ describe("the single-state invariant check", () => {
 });
 
 describe("the state-transition invariant check", () => {
+  test("detects a campaign that starts after a committed demotion", () => {
+    const raft = follower();
+    const { core } = raft;
+    core.configurations.truncateFrom(asIndex(5));
+    core.configurations.append(asIndex(5), parseConfiguration("{n2+n1}"));
+    core.log.committed = asIndex(5);
+    const before = captureState(raft);
+    core.role = { kind: "precandidate", round: core.round, votes: new Map() };
+    expect(() => checkDelta(before, raft)).toThrow("a non-voter starts a campaign");
+    const campaigning = captureState(raft);
+    checkDelta(campaigning, raft);
+    core.round += 1;
+    expect(() => checkDelta(campaigning, raft)).toThrow("a non-voter starts a campaign");
+  });
+
   test.each<[string, (core: Core) => void, string]>([
     ["lowers its term", (core) => (core.term = asTerm(2)), "term decreased"],
     ["lowers its commit index", ({ log }) => (log.committed = asIndex(2)), "committed decreased"],

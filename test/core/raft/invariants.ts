@@ -40,6 +40,7 @@ export interface NodeState {
   readonly configurationIndex: Index;
   /** Whether the node is a leader that may hold a lease. */
   readonly mayLease: boolean;
+  readonly mayCampaign: boolean;
 }
 
 export function captureState(raft: Raft): NodeState {
@@ -64,6 +65,7 @@ export function captureState(raft: Raft): NodeState {
     configuration: core.configuration,
     configurationIndex: core.configurations.index,
     mayLease: core.role.kind === "leader" && core.role.mayLease,
+    mayCampaign: core.mayCampaign,
   };
 }
 
@@ -85,6 +87,7 @@ export function checkDelta(before: NodeState, raft: Raft): void {
   }
   assert(after.readSeq >= before.readSeq, "a read round number was reused");
   checkTermDelta(before, after);
+  checkCampaignDelta(before, after);
   checkRecoveryDelta(before, raft.core);
   checkLogDelta(before, raft.core);
   const { core } = raft;
@@ -143,6 +146,15 @@ function checkTermDelta(before: NodeState, after: NodeState): void {
     before.role === "leader" || before.role === "candidate",
     "a node leads without an election",
   );
+}
+
+/** A node whose demotion or removal is committed starts no campaign (§4.2.2 of the thesis). */
+function checkCampaignDelta(before: NodeState, after: NodeState): void {
+  if (after.role !== "precandidate" && after.role !== "candidate") return;
+  const wasCampaigning =
+    before.role === "precandidate" || (before.role === "candidate" && before.term === after.term);
+  if (wasCampaigning && before.round === after.round) return;
+  assert(before.mayCampaign || after.mayCampaign, "a non-voter starts a campaign");
 }
 
 /** Committed entries never change, and a leader only appends (Leader Append-Only, §5.3). */
@@ -253,7 +265,7 @@ function checkRole(core: Core): void {
         const mayVote = id === core.id || isVoter(core.configuration, id);
         assert(mayVote, () => `a vote of the non-voter ${id} was counted`);
       }
-      assert(core.mayCampaign, "a non-voter campaigns");
+      assert(core.mayCampaign || isJustDemoted(core), "a non-voter campaigns");
       assert(
         role.kind === "precandidate" || core.vote === core.id,
         "a candidate lacks its own vote",
@@ -262,6 +274,14 @@ function checkRole(core: Core): void {
     case "leader":
       return checkLeader(core, role);
   }
+}
+
+/**
+ * Whether the newest configuration has taken this node's vote. The response to a read can commit
+ * that during a pre-vote, and the campaign then continues.
+ */
+function isJustDemoted({ id, isParticipating, configurations: { previous } }: Core): boolean {
+  return isParticipating && previous !== null && isVoter(previous, id);
 }
 
 function checkLeader(core: Core, role: Leader): void {
