@@ -11,6 +11,7 @@ import { ageDisk } from "./aged-disk.ts";
 import { drawChanges } from "./change-schedule.ts";
 import { Checker } from "./checker.ts";
 import { Clients } from "./clients.ts";
+import { deposalOptions, drawDeposedLeaders, observeDeposedLeader } from "./deposed-leaders.ts";
 import { EventQueue } from "./events.ts";
 import { hasProgressed, hasConverged } from "./convergence.ts";
 import { startFloods } from "./floods.ts";
@@ -81,11 +82,14 @@ const STEPS_MAX = 5_000_000;
 /**
  * Derives a scenario from a seed. Seeds that end in 0 start below 2^31 or 2^32, in turn. Those that
  * end in 25, 35 and so on up to 95 run on slow hardware. Those that end in 3, or begin with
- * `liveness`, run in the liveness mode.
+ * `liveness`, run in the liveness mode. Those that end in 17, 37, 57, 77 or 97 read at the
+ * followers of deposed leaders.
  */
 export function scenarioOf(seed: string): Scenario {
   const isLiveness = /^liveness|3$/.test(seed);
-  const drawn = drawOptions(new Prng(`${seed}/options`));
+  const deposes = !isLiveness && /[13579]7$/.test(seed);
+  const usual = drawOptions(new Prng(`${seed}/options`));
+  const drawn = deposes ? deposalOptions(usual) : usual;
   const options = isLiveness ? livenessOptions(new Prng(`${seed}/liveness`), drawn) : drawn;
   if (!isLiveness && /[2-9]5$/.test(seed))
     return { seed, schedule: [], ...drawSlowdown(new Prng(`${seed}/slow`), options) };
@@ -93,9 +97,10 @@ export function scenarioOf(seed: string): Scenario {
   const changes = drawChanges(new Prng(`${seed}/members`), options);
   const fills = drawFills(new Prng(`${seed}/room`), options);
   const shutdowns = drawShutdowns(new Prng(`${seed}/shutdowns`), options);
+  const deposals = deposes ? drawDeposedLeaders(new Prng(`${seed}/deposed`), options) : [];
   const [, tens] = /(\d)0$/.exec(seed) ?? [];
   const aged = tens !== undefined && { boundary: BOUNDARIES[Number(tens) % 2] };
-  const schedule = [...troubles, ...changes, ...fills, ...shutdowns];
+  const schedule = [...troubles, ...changes, ...fills, ...shutdowns, ...deposals];
   return { seed, options, ...aged, schedule, isLiveness };
 }
 
@@ -166,7 +171,9 @@ export class SimCluster {
     const operators = new Operators({ nodes, checker, network, joining, sometimes, trace });
     this.operators = operators;
     const troubled = { schedule, events, network, nodes, configurations, operators };
-    this.troubles = new FaultInjector({ ...troubled, restarts: this.restarts, sometimes, trace });
+    const { restarts } = this;
+    const readAt = (node: SimNode): void => this.clients.probe(node, "get", () => {});
+    this.troubles = new FaultInjector({ ...troubled, restarts, readAt, sometimes, trace });
     const told = { events, nodes: present, services, sometimes };
     const randomOf = (what: string) => new Prng(`${seed}/${what}`);
     this.clients = new Clients({ ...told, random: randomOf("clients"), options, trace });
@@ -199,6 +206,7 @@ export class SimCluster {
           onStart: (node, life) => {
             this.promises.start(node, life);
             observeRaft(life.raft, configurations, sometimes);
+            observeDeposedLeader(life, this.present, sometimes);
             this.services.start(node, life);
             this.restarts.start(
               node,

@@ -7,6 +7,7 @@ import type { Restarts } from "./restarts.ts";
 import {
   type FollowUpFault,
   type Crash,
+  type CutOff,
   type LeaderFault,
   linksWhere,
   type ScheduledFault,
@@ -25,6 +26,8 @@ export interface FaultInjectorDeps {
   readonly operators: Operators;
   readonly restarts: Restarts;
   readonly sometimes: RareStateCounter;
+  /** Sends a linearizable read to the node. */
+  readonly readAt: (node: SimNode) => void;
   readonly trace: (line: string) => void;
 }
 
@@ -146,7 +149,7 @@ export class FaultInjector {
     this.deps.operators.changeAt(node, trouble.wishes, () => {});
   }
 
-  private cutOff(node: SimNode, trouble: { readonly with: readonly number[]; ms: number }): void {
+  private cutOff(node: SimNode, trouble: CutOff): void {
     const { network, nodes, trace } = this.deps;
     const own = nodes.indexOf(node);
     const side = new Set([own, ...trouble.with.map((place) => (own + place) % nodes.length)]);
@@ -157,6 +160,9 @@ export class FaultInjector {
     this.later(trouble.ms, () => {
       if (this.cuts === cut) network.partition([]);
     });
+    if (trouble.readAfterMs === undefined) return;
+    const readers = nodes.filter((other, at) => other !== node && side.has(at));
+    this.later(trouble.readAfterMs, () => readers.forEach(this.deps.readAt));
   }
 
   /** Shuts the node down cleanly, and cuts power as soon as the process may exit. */

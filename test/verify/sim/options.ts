@@ -5,7 +5,7 @@ export const ELECTION_MS = 300;
 const HEARTBEAT_MS = 50;
 export const TICK_MS = 10;
 /** More node names slow a run down without finding more bugs. */
-const NAMES_MAX = 8;
+export const NAMES_MAX = 8;
 
 /** The options for nodes and the network. */
 export interface SimOptions {

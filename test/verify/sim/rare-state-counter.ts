@@ -60,6 +60,7 @@ const RARE = [
   "a change was refused as not ready",
   "a transfer succeeded",
   "a transfer was aborted",
+  "a follower asked a deposed leader for a read index",
   "a read was served under the leader lease",
   "a transfer ended the leader lease",
   "a name was reused by another machine",

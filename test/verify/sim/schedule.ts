@@ -64,8 +64,15 @@ export type FaultTrigger =
 export type LeaderFault =
   | ({ readonly kind: "leader dies" } & Crash)
   | { readonly kind: "leader changes members"; readonly wishes: readonly MemberAction[] }
-  /** Partitions the leader from all nodes except those at the offsets in `with`. */
-  | { readonly kind: "leader is cut off"; readonly with: readonly number[]; readonly ms: number };
+  | ({ readonly kind: "leader is cut off" } & CutOff);
+
+/** Partitions the leader from all nodes except those at the offsets in `with`. */
+export interface CutOff {
+  readonly with: readonly number[];
+  readonly ms: number;
+  /** If set, a client reads at each of those nodes after this delay. */
+  readonly readAfterMs?: number;
+}
 
 export type ScheduledFault =
   | { readonly when: { readonly at: number }; readonly trouble: Fault }

@@ -44,6 +44,13 @@ test.each([
   expect(run.kind === "failure" ? run.error : "").toBe("");
 });
 
+test("seed 17: a follower reads from a deposed leader, and gets no stale index", async () => {
+  const run = await runScenario(scenarioOf("17"), { trace: false });
+  if (run.kind === "failure") throw new Error([run.error, ...run.lines].join("\n"));
+  const reached = run.result.rare.map(([state]) => state);
+  expect(reached).toContain("a follower asked a deposed leader for a read index");
+});
+
 test.each(sized([5, 6, 33, 42], [5, 6, 33, 35, 42, 144, 266, 455]))(
   "liveness seed %i: a healthy majority serves beside lasting faults",
   async (seed) => {
