@@ -1,10 +1,10 @@
 /** Entries that stay on disk are the same as those that a reader would keep in memory. */
 import { expect, test } from "vitest";
 import { checkLog, recoverLog } from "../../../src/core/storage/recovery.ts";
-import { segmentSequence } from "../../../src/core/storage/segment.ts";
+import { segmentName, segmentSequence } from "../../../src/core/storage/segment.ts";
 import { LogChangedError, StoredEntries } from "../../../src/core/storage/stored-entries.ts";
 import { Prng } from "../../support/prng.ts";
-import { entries, hardState, openRig, writeNow } from "./fixtures.ts";
+import { entries, hardState, openRig, positionsOf, writeNow } from "./fixtures.ts";
 
 /** New leaders replace entries, within a segment and across segments. Some logs are damaged. */
 function randomLog(random: Prng) {
@@ -34,6 +34,18 @@ test("a check of the log finds the same entries and problems as its recovery", (
     const read = [...checked.entries.readFrom(disk)];
     expect({ ...checked, entries: read }).toEqual({ ...loaded, entries: [...loaded.entries] });
   }
+});
+
+test("entries that were overwritten within one segment are not read", () => {
+  const rig = openRig();
+  writeNow(rig, { hardState: hardState(1), entries: entries(1, 4, 1) });
+  writeNow(rig, { hardState: hardState(2), entries: entries(3, 5, 2) });
+  // The entries of term 3 share a batch with those that they replace.
+  writeNow(rig, { hardState: hardState(3), entries: [...entries(6, 7, 2), ...entries(6, 6, 3)] });
+  const { disk } = rig;
+  expect(disk.list()).toEqual([segmentName(1)]);
+  const checked = checkLog([{ sequence: 1, read: () => disk.read(segmentName(1)) }]);
+  expect(positionsOf(checked.entries.readFrom(disk))).toBe("1@1 2@1 3@2 4@2 5@2 6@3");
 });
 
 test("selections and unions have each entry once, in order", () => {
