@@ -26,6 +26,23 @@ export const followerReads: readonly Mutation[] = [
     edits: [{ file: rules, from: " || !hasCommittedInTerm(core)", to: "" }],
   },
   {
+    id: "R17-grants-last-index",
+    breaks:
+      "The read index includes entries that are not committed, and the follower applies them.",
+    edits: [{ file: rules, from: grant, to: "return core.log.lastIndex;" }],
+  },
+  {
+    id: "R17-short-log-needs-no-first-commit",
+    breaks: "A new leader grants a read index once it has committed all of the sender's log.",
+    edits: [
+      {
+        file: rules,
+        from: "!hasCommittedInTerm(core)",
+        to: "(!hasCommittedInTerm(core) && core.log.committed < lastIndex)",
+      },
+    ],
+  },
+  {
     id: "R17-without-quorum",
     breaks: "The leader and any one member confirm a read.",
     edits: [{ file: rules, from: "id === core.id || id === from", to: "true" }],
@@ -178,6 +195,11 @@ export const followerReads: readonly Mutation[] = [
     id: "R19-commits-unverified",
     breaks: "A read index commits entries that may differ from the leader's.",
     edits: [{ file: rules, from: "core.verified", to: "core.log.lastIndex" }],
+  },
+  {
+    id: "R19-commits-one-unverified",
+    breaks: "A read index commits the entry after the verified ones, if the log has one.",
+    edits: [{ file: rules, from: "core.verified", to: "core.verified + 1, core.log.lastIndex" }],
   },
   {
     id: "R19-commits-across-terms",

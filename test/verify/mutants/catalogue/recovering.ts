@@ -354,4 +354,12 @@ export const recoveringNodes: readonly Mutation[] = [
     ],
     tests: ["test/core/storage/salvage.test.ts"],
   },
+  {
+    id: "M14-overwritten-entries-are-read",
+    breaks: "`quorate recover` reads entries that a later leader has overwritten.",
+    edits: [
+      { file: "src/core/storage/entry-ranges.ts", from: " || entry.term !== range.term", to: "" },
+    ],
+    tests: ["test/core/storage/entry-ranges.test.ts"],
+  },
 ];

@@ -466,6 +466,18 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     tests: ["test/server/config/sizing.test.ts"],
   },
   {
+    id: "W4-history-ignores-a-grown-disk",
+    breaks: "The limits of the history stay those of the disk at the start.",
+    edits: [
+      {
+        file: "src/server/assemble.ts",
+        from: "serviceSettings(config, () => headroom.largestTotal)",
+        to: "serviceSettings(config, Number.bind(null, headroom.largestTotal))",
+      },
+    ],
+    tests: ["test/server/disk-growth.test.ts"],
+  },
+  {
     id: "W4-full-log-takes-no-delete",
     breaks: "A new leader with a full log refuses the deletes that make room for a snapshot.",
     edits: [
