@@ -1,7 +1,7 @@
 /** The leader: replicates, commits, confirms reads, and steps down when it has lost its quorum. */
 import { assert, must } from "../../lib/assert.ts";
 import type { Core } from "./core.ts";
-import { ENTRY_HEADER_BYTES, encodeRecoveryRequest } from "./entry.ts";
+import { type Entry, ENTRY_HEADER_BYTES, encodeRecoveryRequest } from "./entry.ts";
 import { memberOf, membersOf } from "./membership.ts";
 import type { MessageOf, ProposalRefusal, SnapshotTransfer } from "./message.ts";
 import { Progress } from "./progress.ts";
@@ -22,6 +22,11 @@ const COMMIT_DELAY_MS = 20;
 const WATCHED_COMMIT_INTERVAL_MS = 5;
 /** How much a new leader may append to a full log: many deletes plus one large write. */
 const SPARE_BYTES_MAX = 2 * 1024 * 1024;
+/**
+ * The limit on the entries in a probe. A probe may be rejected, and is repeated in each heartbeat
+ * interval, so larger ones would fill a narrow link with copies.
+ */
+const PROBE_BYTES_MAX = 1024;
 
 export function becomeLeader(core: Core): void {
   assert(core.termIsDurable, "cannot lead a term that is not on disk");
@@ -338,15 +343,14 @@ function isOverdue(core: Core, progress: Progress): boolean {
  * follower needs a snapshot.
  */
 function sendAppend(core: Core, peer: NodeId, progress: Progress): boolean {
-  const { log, options } = core;
+  const { log } = core;
   const prevIndex = asIndex(progress.nextIndex - 1);
   const prevTerm = log.termAt(prevIndex);
   if (prevTerm === null) {
     startSnapshot(core, peer, progress);
     return false;
   }
-  const limits = { entries: options.appendEntriesMax, bytes: options.appendBytesMax };
-  const entries = log.batchFrom(progress.nextIndex, limits);
+  const entries = nextBatch(core, progress);
   core.send(peer, { type: "append", prevIndex, prevTerm, entries, commit: log.committed });
   const last = asIndex(prevIndex + entries.length);
   const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
@@ -354,6 +358,14 @@ function sendAppend(core: Core, peer: NodeId, progress: Progress): boolean {
   progress.sent(last, bytes);
   progress.noteCommitSent(asIndex(Math.min(log.committed, last)), core.now);
   return true;
+}
+
+function nextBatch({ log, options }: Core, { mode, nextIndex }: Progress): readonly Entry[] {
+  const { appendEntriesMax: entries, appendBytesMax: bytes } = options;
+  if (mode !== "probe") return log.batchFrom(nextIndex, { entries, bytes });
+  const batch = log.batchFrom(nextIndex, { entries, bytes: Math.min(bytes, PROBE_BYTES_MAX) });
+  // A batch includes its first entry, however large that is.
+  return batch.filter((entry) => entry.bytes.length <= PROBE_BYTES_MAX);
 }
 
 /** Sends an empty append. The follower rejects it if an earlier append was lost. */
