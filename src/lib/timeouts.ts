@@ -15,7 +15,7 @@ export interface Timeouts {
   readonly requestMs: number;
   /** After this long without a message, a member is considered unreachable rather than slow. */
   readonly silenceMs: number;
-  /** For the largest message between members, or a chunk of a snapshot. */
+  /** How long a snapshot or a large request between members may make no progress. */
   readonly transferMs: number;
   /** After this long without a message, a member is considered down rather than restarting. */
   readonly absenceMs: number;

@@ -99,6 +99,8 @@ export type Input =
   | { readonly type: "unreachable"; readonly peer: NodeId }
   /** A peer that was unreachable has contacted this node. */
   | { readonly type: "reachable"; readonly peer: NodeId }
+  /** A large message from the peer is still arriving. */
+  | { readonly type: "arriving"; readonly peer: NodeId }
   /** The leader of `term` has responded to a request for a read index. */
   | { readonly type: "readIndex"; readonly term: Term; readonly index: Index }
   /** A snapshot transfer has ended. */

@@ -40,6 +40,7 @@ import type { RaftOptions, SavedState } from "./options.ts";
 import { changeMembers, type ChangeRefusal, type ChangeAccepted } from "./reconfigure.ts";
 import type { Role } from "./role.ts";
 import { type RaftStatus, statusOf } from "./status.ts";
+import { onArriving } from "./takeover.ts";
 import { startTransfer, stepDown, type TransferRefusal } from "./transfer.ts";
 import type { Millis } from "../../lib/clock.ts";
 import { asIndex, type Index, type NodeId, type Position, type SnapshotMeta } from "./types.ts";
@@ -96,6 +97,8 @@ export class Raft {
       case "reachable":
         if (core.role.kind === "leader") onReachable(core, core.role, input.peer);
         return;
+      case "arriving":
+        return onArriving(core, input.peer);
       case "readIndex":
         return onReadIndex(core, input.term, input.index);
       case "snapshotSent":

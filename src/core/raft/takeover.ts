@@ -21,6 +21,11 @@ export function isStalledBefore(core: Core, last: Position): boolean {
   return commitTimer.stalledMs(now) >= allowedMs + options.electionMs;
 }
 
+/** A leader is not stalled while its entries are on their way. A takeover would send them again. */
+export function onArriving(core: Core, from: NodeId): void {
+  if (core.leader === from) core.commitTimer.expectProgressBy(core.now);
+}
+
 /** Polls once in each election timeout. The node keeps following, so reads continue. */
 export function pollIfStalled(core: Core, role: Follower): void {
   const { lastIndex, lastTerm } = core.log;

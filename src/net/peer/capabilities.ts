@@ -11,6 +11,8 @@ const HEADERS = {
   clusterTime: "quorate-times",
   /** The confirmation in a request for a read index. */
   readConfirmation: "quorate-read-confirmation",
+  /** The peer reports how much of a stream it has read: see PROGRESS. */
+  progress: "quorate-reports-progress",
 } as const;
 
 export type Capability = keyof typeof HEADERS;

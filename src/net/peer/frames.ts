@@ -5,6 +5,7 @@
 import type { Duplex } from "node:stream";
 import { getU32, MalformedError, putU32 } from "../../lib/bytes.ts";
 import { MESSAGES_BODY_BYTES_MAX } from "./protocol.ts";
+import { checksummed, type ChecksummedCodec, tuple, uint } from "./wire.ts";
 
 export interface Frame {
   /** The call type for a request, or the status for a response. */
@@ -15,6 +16,9 @@ export interface Frame {
   readonly body: Uint8Array;
 }
 
+/** The body of a PROGRESS frame. */
+export const progressBody: ChecksummedCodec<number> = checksummed(tuple(uint));
+
 const HEAD_BYTES = 9;
 /** A smaller body costs less to copy than to write as a second piece. */
 const COPY_BYTES_MAX = 2 * 1024;
@@ -23,6 +27,11 @@ const ID_MAX = 0xffff_ffff;
 /** The id after this one. It is never 0. */
 export function nextFrameId(id: number): number {
   return id >= ID_MAX ? 1 : id + 1;
+}
+
+/** The size of a frame on the stream. */
+export function frameBytes({ body }: Frame): number {
+  return HEAD_BYTES + body.length;
 }
 
 /** Writes immediately, in one system call, so that the peer can work while this turn finishes. */

@@ -10,12 +10,13 @@ import type { Message } from "../../core/raft/message.ts";
 import type { RaftOptions } from "../../core/raft/options.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import type { Capability } from "./capabilities.ts";
+import type { OvertakingLimits } from "./heartbeat-stream.ts";
 import type { Identity, KnownPeer, RefusalCode } from "./identity.ts";
 import { MessageSender, type MessageStats } from "./message-sender.ts";
 import type { OutboxLimits } from "./outbox.ts";
 import { ALL_CALLS, type PeerCall, type PeerCalls } from "./peer-calls.ts";
 import { PeerCallError, PeerLink } from "./peer-link.ts";
-import { MESSAGES_BODY_BYTES_MAX, SNAPSHOT_CHUNK_BYTES_MAX } from "./protocol.ts";
+import { MESSAGES_BODY_BYTES_MAX, MESSAGES_COUNT_MAX, SNAPSHOT_CHUNK_BYTES_MAX } from "./protocol.ts";
 import { type OutgoingSnapshot, type ReadAt, SnapshotStream } from "./snapshot-stream.ts";
 
 export interface TransportOptions {
@@ -39,8 +40,9 @@ export interface TransportOptions {
 
 export interface TransportLimits {
   readonly connectTimeoutMs: number;
-  /** The base timeout for a peer to read a batch. Transfer time is added to it. */
+  /** How long a stream may make no progress. See `transferTimeoutMs`. */
   readonly messageTimeoutMs: number;
+  readonly overtaking: OvertakingLimits;
   /** The timeout of a call that the peer can serve from its own state. */
   readonly callTimeoutMs: number;
   readonly outbox: OutboxLimits;
@@ -68,9 +70,11 @@ export function transportLimits({
   return {
     connectTimeoutMs: timeoutMs,
     messageTimeoutMs: timeoutMs,
+    overtaking: { intervalMs: heartbeatMs / 2, stallMs: electionMs },
     callTimeoutMs: peerMs,
-    outbox: { messages: 1024, bytes: 2 * MESSAGES_BODY_BYTES_MAX },
-    batchBytesMax: 1024 * 1024, // Bounds how long a heartbeat waits behind a batch.
+    // More than Raft sends while a narrow link carries its window, so that no append is dropped.
+    outbox: { messages: MESSAGES_COUNT_MAX, bytes: 2 * MESSAGES_BODY_BYTES_MAX },
+    batchBytesMax: 1024 * 1024, // A peer decodes a batch in one turn.
     backoffMinMs: heartbeatMs / 2,
     backoffMaxMs: 2 * heartbeatMs,
     callConnectionsMax: 16,
@@ -215,6 +219,7 @@ export class HttpTransport {
       backoff: { minMs: backoffMinMs, maxMs: backoffMaxMs, random },
       batchBytesMax: limits.batchBytesMax,
       timeoutMs: limits.messageTimeoutMs,
+      overtaking: limits.overtaking,
       onUnreachable: () => this.#options.onUnreachable(id),
     });
     return { link, messages, calls: link.connect(limits.callConnectionsMax), snapshot: null };

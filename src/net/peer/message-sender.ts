@@ -6,10 +6,11 @@ import type { Dispatcher } from "undici";
 import type { Message } from "../../core/raft/message.ts";
 import { Backoff, type BackoffOptions } from "./backoff.ts";
 import { encodeMessages } from "./codec.ts";
+import { HeartbeatStream, type OvertakingLimits } from "./heartbeat-stream.ts";
 import { Outbox, type OutboxLimits } from "./outbox.ts";
 import { PEER_CALLS } from "./peer-calls.ts";
 import { PeerCallError, type PeerLink } from "./peer-link.ts";
-import { transferTimeoutMs } from "./peer-stream.ts";
+import { type PeerStream, transferTimeoutMs } from "./peer-stream.ts";
 
 export interface MessageSenderOptions {
   readonly link: PeerLink;
@@ -17,8 +18,9 @@ export interface MessageSenderOptions {
   readonly backoff: BackoffOptions;
   /** The size limit of a batch. A single larger message is sent by itself. */
   readonly batchBytesMax: number;
-  /** The base timeout for a peer to read a batch. Transfer time is added to it. */
+  /** How long the peer may make no progress. See `transferTimeoutMs`. */
   readonly timeoutMs: number;
+  readonly overtaking: OvertakingLimits;
   /** Called when messages to the peer may have been lost. */
   onUnreachable(): void;
 }
@@ -41,6 +43,7 @@ export class MessageSender {
   readonly #outbox: Outbox;
   readonly #backoff: Backoff;
   readonly #connection: Dispatcher;
+  readonly #heartbeats: HeartbeatStream;
   readonly #closing = new AbortController();
   #isClosed = false;
   #isDraining = false;
@@ -56,6 +59,12 @@ export class MessageSender {
     this.#outbox = new Outbox(options.outbox);
     this.#backoff = new Backoff(options.backoff);
     this.#connection = options.link.connect(1);
+    this.#heartbeats = new HeartbeatStream({
+      ...options.overtaking,
+      link: options.link,
+      timeoutMs: options.timeoutMs,
+      encode: (messages) => this.#encode(messages),
+    });
   }
 
   /**
@@ -64,9 +73,16 @@ export class MessageSender {
    */
   send(messages: readonly Message[]): void {
     if (this.#isClosed) return;
+    const stream = this.#options.link.openStream;
+    if (stream !== null && this.#heartbeats.keepAlive(stream, messages)) return;
     for (const message of messages) this.#outbox.push(message);
+    this.#flush(stream);
+    if (stream !== null) this.#heartbeats.overtake(stream, messages);
+  }
+
+  #flush(stream: PeerStream | null): void {
     if (this.#isDraining || this.#outbox.length === 0) return;
-    const full = this.#options.link.openStream?.send(this.#encode(this.#takeBatch())) ?? null;
+    const full = stream?.send(this.#encode(this.#takeBatch())) ?? null;
     if (full === null && this.#outbox.length === 0) return;
     this.#isDraining = true;
     // `#drain` rejects only on a bug, and the unhandled rejection then exits the process.
@@ -97,7 +113,7 @@ export class MessageSender {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#closing.abort();
-    await this.#options.link.disconnect(this.#connection);
+    await Promise.all([this.#options.link.disconnect(this.#connection), this.#heartbeats.close()]);
   }
 
   #takeBatch(): readonly Message[] {
@@ -145,7 +161,11 @@ export class MessageSender {
 
   async #deliver(batch: readonly Message[]): Promise<void> {
     const { link, timeoutMs } = this.#options;
-    const onLost = () => this.#onLost();
+    const onLost = (): void => {
+      // The queued appends follow a gap, so the peer would reject them after they have arrived.
+      this.#outbox.dropAppends();
+      this.#onLost();
+    };
     const stream = this.#lacksStreams
       ? null
       : await link.stream(this.#connection, { timeoutMs, onLost });

@@ -12,7 +12,7 @@ export interface OutboxLimits {
 
 /**
  * A bounded queue. When it is full, the oldest append is dropped: appends are large, and Raft
- * resends whatever the peer still needs.
+ * resends whatever the peer still needs. Empty appends go first, because their loss leaves no gap.
  */
 export class Outbox {
   readonly #limits: OutboxLimits;
@@ -59,6 +59,11 @@ export class Outbox {
     return this.#queue.splice(0, count);
   }
 
+  dropAppends(): void {
+    this.#queue = this.#queue.filter(({ type }) => type !== "append");
+    this.#bytes = this.#queue.reduce((sum, message) => sum + messageBytes(message), 0);
+  }
+
   /**
    * Coalesces a message with a queued one of the same type and term. A new heartbeat takes the
    * place of the queued one, so that it does not move to the back of the queue. A new commit
@@ -84,7 +89,8 @@ export class Outbox {
   }
 
   #drop(): void {
-    const at = this.#queue.findIndex(({ type }) => type === "append");
+    const empty = this.#queue.findIndex((m) => m.type === "append" && m.entries.length === 0);
+    const at = empty >= 0 ? empty : this.#queue.findIndex(({ type }) => type === "append");
     this.#remove(Math.max(at, 0));
     this.#dropped += 1;
   }

@@ -21,6 +21,11 @@ export interface PeerCall<Request = unknown, Reply = unknown> {
   /** The call's frame kind on a stream. If omitted, the call always uses POST. */
   readonly frame?: number;
   /**
+   * Whether the call waits for as long as the stream's backlog moves. Other calls keep to their
+   * timeout, so that one slow member does not delay work that asks all members.
+   */
+  readonly outlastsBacklog?: boolean;
+  /**
    * Who may call besides members. `newcomers`: nodes that may still become members.
    * `unauthenticated`: any unauthenticated peer that names this cluster and node. `anybody`: any
    * node at all.
@@ -59,6 +64,7 @@ export const PEER_CALLS = {
     path: "/raft/v1/forward",
     bytesMax: MESSAGES_BODY_BYTES_MAX,
     frame: 1,
+    outlastsBacklog: true,
     request: checksummed(schemas.proposals),
     reply: checksummed(schemas.forwardReply),
     fits: ({ length }, reply) => reply.type === "refused" || reply.positions.length === length,

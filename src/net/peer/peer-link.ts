@@ -25,6 +25,7 @@ import {
   STREAM_PATH,
   STREAM_PROTOCOL,
   STREAMED_CALL_BYTES_MAX,
+  WANTS_PROGRESS_HEADER,
 } from "./protocol.ts";
 
 /** A request to a peer has failed. */
@@ -89,7 +90,7 @@ const REFUSAL_CHARS_MAX = 400;
 const ROUND_TRIP_FIRST_BUCKET_MS = 0.1;
 
 /** How long an idle connection is kept. The server keeps it for longer. */
-const KEEP_ALIVE_MS = 10_000;
+export const KEEP_ALIVE_MS = 10_000;
 
 export class PeerLink {
   readonly peer: NodeId;
@@ -178,14 +179,21 @@ export class PeerLink {
     if (this.openStream !== null) return this.openStream;
     const { incarnation, since } = this.#options.self;
     this.#stream?.close();
-    const { socket, headers: granted } = await this.#send(STREAM_PATH, (headers) =>
-      upgrade(connection, { path: STREAM_PATH, headers, protocol: STREAM_PROTOCOL, timeoutMs }),
-    );
+    const { socket, headers: granted } = await this.upgrade(connection, timeoutMs);
     this.#capabilities = parseCapabilities(granted);
     if (socket === null) return null;
-    this.#stream = new PeerStream({ socket, timeoutMs, roundTrips: this.roundTrips, onLost });
+    const reportsProgress = this.#capabilities.has("progress");
+    const { roundTrips } = this;
+    this.#stream = new PeerStream({ socket, timeoutMs, reportsProgress, roundTrips, onLost });
     this.#streamIdentity = { incarnation, since };
     return this.#stream;
+  }
+
+  /** Asks the peer to accept a stream. Rejects with PeerCallError. */
+  upgrade(connection: Dispatcher, timeoutMs: number): Promise<PostReply> {
+    return this.#send(STREAM_PATH, (headers) =>
+      upgrade(connection, { path: STREAM_PATH, headers, protocol: STREAM_PROTOCOL, timeoutMs }),
+    );
   }
 
   /** Resolves to the reply. Rejects with PeerCallError. */
@@ -193,14 +201,14 @@ export class PeerLink {
     connection: Dispatcher,
     { call, request, timeoutMs }: PeerRequest<Request, Reply>,
   ): Promise<Reply> {
-    const { path, frame } = call;
+    const { path, frame, outlastsBacklog = false } = call;
     const stream = this.#stream;
     // Without an open stream, the peer may have restarted with an older release.
     const capabilities = stream?.isClosed === false ? this.#capabilities : NO_CAPABILITIES;
     const body = call.request.encode(call.adapt?.(request, capabilities) ?? request);
     const isSmall = frame !== undefined && body.length <= STREAMED_CALL_BYTES_MAX;
     const response = await (isSmall && stream?.isClosed === false
-      ? stream.call({ kind: frame, body }, timeoutMs).catch((cause) => this.#fail(cause))
+      ? stream.call({ kind: frame, body, timeoutMs, outlastsBacklog }).catch((cause) => this.#fail(cause))
       : this.post(connection, { path, body, timeoutMs }));
     try {
       const reply = call.reply.decode(response);
@@ -215,7 +223,7 @@ export class PeerLink {
   /** Resolves to the body of a successful response. Rejects with PeerCallError. */
   async post(connection: Dispatcher, request: Omit<Post, "headers">): Promise<Uint8Array> {
     const reply = await this.#send(request.path, (identity) => {
-      const headers = { "content-type": MEDIA_TYPE, ...identity };
+      const headers = { "content-type": MEDIA_TYPE, [WANTS_PROGRESS_HEADER]: "1", ...identity };
       return post(connection, { ...request, headers, reset: this.#wasRejected });
     });
     return reply.body;

@@ -2,6 +2,7 @@
  * The HTTP server for peers. It checks the sender's headers before reading the body, and decodes
  * the body before calling a handler. A malformed request is rejected without side effects.
  */
+import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
 import { isRecovering } from "../../core/raft/recovering.ts";
@@ -16,6 +17,7 @@ import { peerLimit } from "../listener/connection-limits.ts";
 import { Listener } from "../listener/listener.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import type { RequestLayer } from "../request/scope.ts";
+import { type BodyLimits, watchBodies } from "./body-progress.ts";
 import { claim } from "./call-schemas.ts";
 import {
   type Admission,
@@ -49,13 +51,13 @@ export interface PeerServerOptions extends PeerRequestDeps {
   readonly onStream?: (from: NodeId) => void;
   /** Called with the number of bytes that a node has sent on a stream. */
   readonly onReceived: (from: NodeId, bytes: number) => void;
+  /** Called repeatedly while a member's message or snapshot chunk takes long to arrive. */
+  readonly onArriving: (from: NodeId) => void;
 }
 
-export interface PeerServerLimits {
+export interface PeerServerLimits extends BodyLimits {
   /** The timeout for a connection's first request to start, and for its headers to arrive. */
   readonly headersTimeoutMs: number;
-  /** The time for a whole request to arrive. */
-  readonly requestTimeoutMs: number;
   /** How long an idle connection is kept. This is longer than the peers keep it. */
   readonly keepAliveTimeoutMs: number;
   readonly connectionsMax: number;
@@ -64,11 +66,15 @@ export interface PeerServerLimits {
 /** The connection limit. Ten peers use half of it, and the rest allows for stale connections. */
 export const PEER_CONNECTIONS_MAX = 512;
 
+/** No sender's timeout is shorter than the election timeout. */
+const REPORTS_PER_ELECTION = 4;
+
 export function peerServerLimits(electionMs: number): PeerServerLimits {
   const { requestMs, transferMs } = timeoutsFor(electionMs);
   return {
     headersTimeoutMs: requestMs,
     requestTimeoutMs: transferMs,
+    progressMs: electionMs / REPORTS_PER_ELECTION,
     keepAliveTimeoutMs: transferMs,
     connectionsMax: PEER_CONNECTIONS_MAX,
   };
@@ -90,7 +96,11 @@ export interface PeerServer {
 export function createPeerServer(options: PeerServerOptions): PeerServer {
   const { self, limits } = options;
   assert(isPlainName(self.cluster), "invalid cluster name");
-  const { app, listener, trust } = createServer(limits, options.requests);
+  const { app, listener, trust } = createServer(limits, options.requests, (request) => {
+    // Only members pass the admission to this route.
+    const sender = request.url === PEER_CALLS.snapshot.path ? checkSender(request.headers) : null;
+    if (sender !== null && "from" in sender) options.onArriving(sender.from);
+  });
   app.decorateRequest(SENDER, null);
   app.addHook("onRequest", (request, reply, done) => {
     if (request.is404) return done();
@@ -108,7 +118,8 @@ export function createPeerServer(options: PeerServerOptions): PeerServer {
     return reply.code(404).send({ code: "ROUTE_NOT_FOUND", error });
   });
   addCalls(app, options);
-  addStreams(app, { ...options, idleTimeoutMs: limits.headersTimeoutMs, senderOf });
+  const { headersTimeoutMs: idleTimeoutMs, progressMs } = limits;
+  addStreams(app, { ...options, idleTimeoutMs, progressMs, senderOf });
   return { app, listener };
 }
 
@@ -152,17 +163,22 @@ export function createJoiningServer(
 }
 
 /** A server without routes. `trust` marks a connection that a member uses. */
-function createServer(limits: PeerServerLimits, requests: RequestLayer) {
+function createServer(
+  limits: PeerServerLimits,
+  requests: RequestLayer,
+  onArriving: (request: IncomingMessage) => void = () => {},
+) {
   const app = Fastify({
     logger: false,
     bodyLimit: KIB,
-    requestTimeout: limits.requestTimeoutMs,
+    requestTimeout: 0, // `watchBodies` replaces it.
     keepAliveTimeout: limits.keepAliveTimeoutMs,
     http: {
       headersTimeout: limits.headersTimeoutMs,
       connectionsCheckingInterval: Math.min(CHECK_MS, limits.headersTimeoutMs),
     },
   });
+  watchBodies(app.server, limits, onArriving);
   const limit = peerLimit(limits.connectionsMax);
   const scheduler = new Scheduler(nodeClock, undefined, requests.scheduler.guard);
   const listener = new Listener({

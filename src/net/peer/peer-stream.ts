@@ -2,28 +2,40 @@
  * An open stream to a peer. It carries one-way Raft messages, and calls with responses.
  *
  * A peer that stops reading must be detected, and must cost little memory. So the stream sends
- * periodic pings. A ping response shows that the peer has read everything before it.
+ * periodic pings. A ping response shows that the peer has read everything before it. On a narrow
+ * link that takes long, so the peer also reports its progress. The socket cannot show that, because
+ * buffers on the way accept megabytes at once.
  */
 import type { Duplex } from "node:stream";
 import { MalformedError } from "../../lib/bytes.ts";
 import type { Histogram } from "../../lib/histogram.ts";
 import { TransientMap } from "../../lib/transient-map.ts";
-import { type Frame, FrameReader, nextFrameId, writeFrame } from "./frames.ts";
+import { type Frame, frameBytes, FrameReader, nextFrameId, progressBody, writeFrame } from "./frames.ts";
 import { PostError } from "./post.ts";
-import { HANDLED, MESSAGES_FRAME, PING, REFUSED } from "./protocol.ts";
+import { HANDLED, MESSAGES_FRAME, PING, PROGRESS, REFUSED } from "./protocol.ts";
 
 export interface PeerStreamOptions {
   readonly socket: Duplex;
-  /** The base timeout for the peer to read what was sent. Transfer time is added to it. */
+  /** How long the peer may make no progress. See `transferTimeoutMs`. */
   readonly timeoutMs: number;
+  /** Whether the peer has the capability `progress`. */
+  readonly reportsProgress: boolean;
   /** Records the round-trip time of each ping. */
-  readonly roundTrips: Histogram;
+  readonly roundTrips: Histogram | null;
   /** Called once, when the stream is closed by anything but `close`: messages may be lost. */
   onLost(): void;
 }
 
+export interface StreamCall extends Omit<Frame, "id"> {
+  readonly timeoutMs: number;
+  /** Whether the timeout starts again with each progress, until the peer has read the request. */
+  readonly outlastsBacklog: boolean;
+}
+
 interface PendingCall extends PromiseWithResolvers<Uint8Array> {
   readonly timer: NodeJS.Timeout;
+  /** Progress before this position in the stream starts the timer again. */
+  readonly end: number;
 }
 
 /** The limit on bytes that the peer has not confirmed reading. */
@@ -32,11 +44,14 @@ const WINDOW_BYTES = 2 * 1024 * 1024;
 const PING_BYTES = WINDOW_BYTES / 4;
 /** Besides pinging by volume, the stream pings this many times per timeout. */
 const PINGS_PER_TIMEOUT = 2;
-/** The slowest transfer rate that timeouts allow for: about 1 MiB per second. */
+/** A timeout grows by about a second for each MiB that is on its way. */
 const BYTES_PER_MS = 1024;
 const EMPTY = new Uint8Array(0);
 
-/** The timeout for a peer to read this many bytes and respond. */
+/**
+ * How long a peer may be silent while this many bytes are on their way. TCP pauses after losses on
+ * a full link, and a release before 0.10.0 is silent until it has read everything.
+ */
 export function transferTimeoutMs(timeoutMs: number, bytes: number): number {
   return timeoutMs + Math.ceil(bytes / BYTES_PER_MS);
 }
@@ -46,9 +61,13 @@ export class PeerStream {
   readonly #frames = new FrameReader();
   readonly #waiting = new TransientMap<number, PendingCall>();
   #lastId = 0;
-  #unread = 0;
-  #pingedAt = 0;
-  #ping: Promise<void> | null = null;
+  /** Positions in the stream: its end, the end of the last ping, and what the peer has read. */
+  #written = 0;
+  #pinged = 0;
+  #read = 0;
+  #pingedAt = Number.NEGATIVE_INFINITY;
+  /** Set while a sender waits for room in the window. */
+  #window: PromiseWithResolvers<void> | null = null;
   /** Whether this node is closing the stream. */
   #isClosing = false;
   /** The peer accepts no more requests, but still responds to earlier ones. */
@@ -67,6 +86,7 @@ export class PeerStream {
       }
       this.#waiting.clear();
       if (!this.#isClosing) options.onLost();
+      this.#openWindow();
     });
   }
 
@@ -74,21 +94,30 @@ export class PeerStream {
     return this.#isRefused || this.#options.socket.destroyed;
   }
 
-  /** Sends messages. Returns null if more can be sent, or else a promise to wait for first. */
-  send(body: Uint8Array): Promise<void> | null {
-    this.#write({ kind: MESSAGES_FRAME, id: 0, body });
-    this.#unread += body.length;
-    const sinceMs = performance.now() - this.#pingedAt;
-    const isLate = sinceMs >= this.#options.timeoutMs / PINGS_PER_TIMEOUT;
-    if (isLate || this.#unread >= PING_BYTES) this.#ping ??= this.#sendPing();
-    return this.#unread < WINDOW_BYTES ? null : this.#untilRead();
+  /** The bytes that the peer has confirmed reading. */
+  get readBytes(): number {
+    return this.#read;
   }
 
-  async #untilRead(): Promise<void> {
-    while (this.#unread >= WINDOW_BYTES && !this.isClosed) {
-      this.#ping ??= this.#sendPing();
-      await this.#ping;
-    }
+  /** The bytes that the peer has not confirmed reading. */
+  get unreadBytes(): number {
+    return this.#written - this.#read;
+  }
+
+  /** Sends messages. Returns null if more can be sent, or else a promise to wait for first. */
+  send(body: Uint8Array): Promise<void> | null {
+    this.sendWithoutPing(body);
+    const sinceMs = performance.now() - this.#pingedAt;
+    const isLate = sinceMs >= this.#options.timeoutMs / PINGS_PER_TIMEOUT;
+    if (isLate || this.#written - this.#pinged >= PING_BYTES) void this.#sendPing();
+    if (this.unreadBytes < WINDOW_BYTES || this.isClosed) return null;
+    this.#window ??= Promise.withResolvers();
+    return this.#window.promise;
+  }
+
+  /** Sends messages whose loss need not be noticed. */
+  sendWithoutPing(body: Uint8Array): void {
+    this.#write({ kind: MESSAGES_FRAME, id: 0, body });
   }
 
   /** Resolves when all running calls have ended. */
@@ -103,23 +132,27 @@ export class PeerStream {
   }
 
   async #sendPing(): Promise<void> {
-    const bytes = this.#unread;
-    this.#pingedAt = performance.now();
+    const { reportsProgress, roundTrips, socket } = this.#options;
+    const bytes = reportsProgress ? Math.min(this.unreadBytes, WINDOW_BYTES) : this.unreadBytes;
+    const timeoutMs = transferTimeoutMs(this.#options.timeoutMs, bytes);
+    const sentAt = performance.now();
+    const response = this.call({ kind: PING, body: EMPTY, timeoutMs, outlastsBacklog: true });
+    const end = this.#written;
+    this.#pinged = end;
+    this.#pingedAt = sentAt;
     try {
-      const timeoutMs = transferTimeoutMs(this.#options.timeoutMs, bytes);
-      await this.call({ kind: PING, body: EMPTY }, timeoutMs);
-      this.#unread -= bytes;
+      await response;
+      this.#onProgress(end);
       const now = performance.now();
-      this.#options.roundTrips.observe(now, now - this.#pingedAt);
+      roundTrips?.observe(now, now - sentAt);
     } catch (error) {
       if (!(error instanceof PostError)) throw error;
-      this.#options.socket.destroy();
+      socket.destroy();
     }
-    this.#ping = null;
   }
 
   /** Resolves to the response. Rejects with a PostError. */
-  call({ kind, body }: Omit<Frame, "id">, timeoutMs: number): Promise<Uint8Array> {
+  call({ kind, body, timeoutMs, outlastsBacklog }: StreamCall): Promise<Uint8Array> {
     if (this.isClosed) return Promise.reject(new PostError(new Error("closed"), false));
     const id = nextFrameId(this.#lastId);
     this.#lastId = id;
@@ -128,18 +161,36 @@ export class PeerStream {
       this.#waiting.delete(id);
       call.reject(new PostError(new Error(`no response within ${timeoutMs} ms`), true));
     }, timeoutMs);
-    this.#waiting.set(id, { ...call, timer });
     this.#write({ kind, id, body });
+    this.#waiting.set(id, { ...call, timer, end: outlastsBacklog ? this.#written : 0 });
     return call.promise;
   }
 
   #write(frame: Frame): void {
-    if (!this.isClosed) writeFrame(this.#options.socket, frame);
+    if (this.isClosed) return;
+    writeFrame(this.#options.socket, frame);
+    this.#written += frameBytes(frame);
+  }
+
+  /** The peer has read the stream up to this position. */
+  #onProgress(read: number): void {
+    if (read <= this.#read || read > this.#written) return;
+    this.#read = read;
+    for (const { end, timer } of this.#waiting.values()) if (end > read) timer.refresh();
+    if (this.unreadBytes < WINDOW_BYTES) this.#openWindow();
+  }
+
+  #openWindow(): void {
+    this.#window?.resolve();
+    this.#window = null;
   }
 
   #onData(chunk: Buffer): void {
     try {
-      for (const frame of this.#frames.read(chunk)) this.#settle(frame);
+      for (const frame of this.#frames.read(chunk)) {
+        if (frame.kind === PROGRESS) this.#onProgress(progressBody.decode(frame.body));
+        else this.#settle(frame);
+      }
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error;
       this.#options.socket.destroy();

@@ -13,7 +13,10 @@ export interface Post {
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array;
-  /** The deadline includes the wait for a connection, and the whole response. */
+  /**
+   * The timeout includes the wait for a connection. It starts again with each part of the response,
+   * and with each interim response, which reports that more of the body has arrived.
+   */
   readonly timeoutMs: number;
   /** Whether to close the connection after the response. */
   readonly reset?: boolean;
@@ -107,6 +110,7 @@ class Exchange implements Dispatcher.DispatchHandler {
     status: number,
     headers: IncomingHttpHeaders,
   ): void {
+    this.#deadline.refresh();
     this.#status = status;
     this.#headers = headers;
   }
@@ -117,6 +121,7 @@ class Exchange implements Dispatcher.DispatchHandler {
   }
 
   onResponseData(_controller: Dispatcher.DispatchController, chunk: Buffer): void {
+    this.#deadline.refresh();
     this.#chunks.push(chunk);
   }
 

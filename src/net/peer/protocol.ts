@@ -17,6 +17,13 @@ export const PING = 255;
 /** The frame kinds of responses: the request was handled, or rejected without being read. */
 export const HANDLED = 0;
 export const REFUSED = 1;
+/**
+ * The frame kind that reports how many bytes of the stream the receiver has read. Its id is 0, so
+ * releases before 0.10.0 ignore it.
+ */
+export const PROGRESS = 2;
+/** A request with this header gets interim responses while its body arrives. */
+export const WANTS_PROGRESS_HEADER = "quorate-wants-progress";
 
 /**
  * The header with the newest command format that a node can read, sent in requests and responses.
@@ -34,6 +41,8 @@ export function parseFormatHeader(
 export const KIB = 1024;
 const MIB = 1024 * KIB;
 
+/** Fewer bytes do not count as progress, so the heartbeats of an idle cluster cause no reports. */
+export const PROGRESS_BYTES_MIN = 4 * KIB;
 /** Large enough for one entry of the maximum size. */
 export const MESSAGES_BODY_BYTES_MAX = ENTRY_DATA_BYTES_MAX + 4 * MIB;
 /** Limits the messages in a body, which take more memory once they are decoded. */

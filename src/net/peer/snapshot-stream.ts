@@ -35,7 +35,10 @@ export interface SnapshotStreamOptions {
   readonly readAt: ReadAt;
   readonly random: Random;
   readonly chunkBytesMax: number;
-  /** The transfer fails after this long without progress. One attempt may use a third of it. */
+  /**
+   * A chunk is not sent again after this long. One attempt fails after a third of it in which no
+   * bytes arrive.
+   */
   readonly progressTimeoutMs: number;
   /** Called once, with whether the peer has the whole file. */
   done(ok: boolean): void;

@@ -6,20 +6,24 @@ import { MalformedError } from "../../lib/bytes.ts";
 import { ServerResponse } from "node:http";
 import type { NodeId } from "../../core/raft/types.ts";
 import { CAPABILITY_HEADERS } from "./capabilities.ts";
-import { type Frame, FrameReader, writeFrame } from "./frames.ts";
+import { type Frame, FrameReader, progressBody, writeFrame } from "./frames.ts";
 import { type Admission, checkMember, type Sender } from "./identity.ts";
 import { type PeerRequestDeps, SERVED_CALLS, serveRequest } from "./peer-requests.ts";
-import { HANDLED, FORMAT_HEADER, PING, REFUSED, STREAM_PATH, STREAM_PROTOCOL } from "./protocol.ts";
+import { HANDLED, FORMAT_HEADER, PING, PROGRESS, PROGRESS_BYTES_MIN, REFUSED, STREAM_PATH, STREAM_PROTOCOL } from "./protocol.ts";
 
 export interface StreamServerOptions extends PeerRequestDeps {
   readonly admission: Admission;
   readonly format: number;
   /** A stream that is idle for this long is closed, so that a cut link delivers no late write. */
   readonly idleTimeoutMs: number;
+  /** The shortest interval between reports of progress. */
+  readonly progressMs: number;
   senderOf(request: FastifyRequest): Sender;
   readonly onStream?: (from: NodeId) => void;
   /** Called for each chunk received from a peer, with the chunk's size. */
   onReceived(from: NodeId, bytes: number): void;
+  /** Called repeatedly while one frame takes long to arrive. */
+  onArriving(from: NodeId): void;
 }
 
 const CALLS = new Map(SERVED_CALLS.map((call) => [call.frame, call]));
@@ -98,6 +102,11 @@ class ServedStream {
   readonly #options: StreamServerOptions;
   readonly #frames = new FrameReader();
   #isDraining = false;
+  #readBytes = 0;
+  /** What the sender has last learned from a report or from the response to a ping, and when. */
+  #reportedBytes = 0;
+  #reportedAt = performance.now();
+  #hasFrameSinceReport = false;
 
   constructor(socket: Duplex, sender: Sender, options: StreamServerOptions) {
     this.#socket = socket;
@@ -129,7 +138,9 @@ class ServedStream {
       this.#options.onReceived(this.#sender.from, chunk.length);
       // Membership is checked for each chunk, because a member can be removed mid-stream.
       const isAdmitted = checkMember(this.#sender, admission) === null;
+      this.#readBytes += chunk.length;
       for (const frame of this.#frames.read(chunk)) {
+        this.#hasFrameSinceReport = true;
         // Pings are still served while draining, or the sender would close the stream and lose its
         // pending calls.
         if (isAdmitted && (!this.#isDraining || frame.kind === PING)) this.#serve(frame);
@@ -137,17 +148,36 @@ class ServedStream {
         // to that new request tells it the reason.
         else writeFrame(this.#socket, { kind: REFUSED, id: frame.id, body: EMPTY });
       }
+      if (isAdmitted) this.#reportProgress();
     } catch (error) {
       if (!(error instanceof MalformedError)) this.#options.requests.report(error, WORK_NAME);
       this.#socket.destroy();
     }
   }
 
+  /** Tells the sender that bytes arrive, although its pings may wait behind them for long. */
+  #reportProgress(): void {
+    if (this.#readBytes - this.#reportedBytes < PROGRESS_BYTES_MIN) return;
+    if (performance.now() - this.#reportedAt < this.#options.progressMs) return;
+    writeFrame(this.#socket, { kind: PROGRESS, id: 0, body: progressBody.encode(this.#readBytes) });
+    if (!this.#hasFrameSinceReport) this.#options.onArriving(this.#sender.from);
+    this.#hasFrameSinceReport = false;
+    this.#noteReport();
+  }
+
+  #noteReport(): void {
+    this.#reportedBytes = this.#readBytes;
+    this.#reportedAt = performance.now();
+  }
+
   #serve({ kind, id, body }: Frame): void {
     const reply = (bytes: Uint8Array | null) => {
       if (id !== 0) writeFrame(this.#socket, { kind: HANDLED, id, body: bytes ?? EMPTY });
     };
-    if (kind === PING) return reply(null);
+    if (kind === PING) {
+      this.#noteReport();
+      return reply(null);
+    }
     const call = CALLS.get(kind);
     if (call === undefined) throw new MalformedError(`unknown request ${kind}`);
     // A failed call gets an empty reply, which all versions treat as an unknown outcome. REFUSED

@@ -326,7 +326,7 @@ describe("addresses", () => {
     expect(after.received.map(prevOf)).toEqual([2]);
   });
 
-  test("an unchanged peer keeps its connection, and a removed peer loses it", async () => {
+  test("an unchanged peer keeps its connections, and a removed peer loses them", async () => {
     const server = await lab.server();
     const { transport } = lab.transport();
     transport.setPeers(new Map([[n2, server.url]]));
@@ -342,7 +342,9 @@ describe("addresses", () => {
     );
     transport.send(n2, [append(2)]);
     await until("received", () => server.received.length === 2);
-    expect(await connections()).toBe(1);
+    // The second connection is the stream for heartbeats.
+    await expect.poll(connections).toBe(2);
+    expect(transport.stats().get(n2)).toMatchObject({ isConnected: true, failures: 0 });
     transport.setPeers(new Map());
     transport.send(n2, [append(3)]);
     await expect.poll(connections).toBe(0);

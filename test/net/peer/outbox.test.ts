@@ -52,6 +52,11 @@ describe("outbox", () => {
     expect(outbox.take(1_000_000)).toEqual([vote(true), append(2), append(3)]);
   });
 
+  test("drops an empty append before one with entries", () => {
+    const outbox = filled({ ...roomy, messages: 2 }, [append(1), appendOf(2, []), append(2)]);
+    expect(outbox.take(1_000_000)).toEqual([append(1), append(2)]);
+  });
+
   test("drops appends until the size is within the limit", () => {
     const bytes = messageBytes(append(1, 900)) + messageBytes(vote(true));
     const messages = [append(1, 400), append(2, 400), vote(true), append(3, 900)];

@@ -73,6 +73,7 @@ interface ServerPlan {
   readonly requests?: RequestLayer;
   readonly handlers?: Partial<PeerHandlers>;
   readonly limits?: Partial<PeerServerLimits>;
+  readonly onArriving?: (from: NodeId) => void;
 }
 
 interface TransportPlan {
@@ -99,6 +100,7 @@ export class Lab {
       onForeignCluster: (cluster) => mistaken.push(cluster),
       requests: plan.requests ?? testLayer(),
       onReceived: () => {},
+      onArriving: plan.onArriving ?? (() => {}),
       urlsOf: () => [],
       limits: { ...peerServerLimits(500), ...plan.limits },
     });

@@ -20,8 +20,8 @@ export const streams: readonly Mutation[] = [
     edits: [
       {
         file: "src/net/peer/peer-stream.ts",
-        from: "if (isLate || this.#unread >= PING_BYTES)",
-        to: "if (isLate && this.#unread >= PING_BYTES)",
+        from: "if (isLate || this.#written - this.#pinged >= PING_BYTES)",
+        to: "if (isLate && this.#written - this.#pinged >= PING_BYTES)",
       },
     ],
     tests: ["test/net/peer/streams.test.ts"],
