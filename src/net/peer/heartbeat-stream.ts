@@ -135,6 +135,7 @@ export class HeartbeatStream {
     }
     if (this.#isClosed) this.#stream?.close();
     const isOpen = this.#stream?.isClosed === false;
-    this.#opensAt = performance.now() + (isOpen ? this.#options.intervalMs : this.#options.timeoutMs);
+    this.#opensAt =
+      performance.now() + (isOpen ? this.#options.intervalMs : this.#options.timeoutMs);
   }
 }

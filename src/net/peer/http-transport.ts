@@ -16,7 +16,11 @@ import { MessageSender, type MessageStats } from "./message-sender.ts";
 import type { OutboxLimits } from "./outbox.ts";
 import { ALL_CALLS, type PeerCall, type PeerCalls } from "./peer-calls.ts";
 import { PeerCallError, PeerLink } from "./peer-link.ts";
-import { MESSAGES_BODY_BYTES_MAX, MESSAGES_COUNT_MAX, SNAPSHOT_CHUNK_BYTES_MAX } from "./protocol.ts";
+import {
+  MESSAGES_BODY_BYTES_MAX,
+  MESSAGES_COUNT_MAX,
+  SNAPSHOT_CHUNK_BYTES_MAX,
+} from "./protocol.ts";
 import { type OutgoingSnapshot, type ReadAt, SnapshotStream } from "./snapshot-stream.ts";
 
 export interface TransportOptions {

@@ -208,7 +208,9 @@ export class PeerLink {
     const body = call.request.encode(call.adapt?.(request, capabilities) ?? request);
     const isSmall = frame !== undefined && body.length <= STREAMED_CALL_BYTES_MAX;
     const response = await (isSmall && stream?.isClosed === false
-      ? stream.call({ kind: frame, body, timeoutMs, outlastsBacklog }).catch((cause) => this.#fail(cause))
+      ? stream
+          .call({ kind: frame, body, timeoutMs, outlastsBacklog })
+          .catch((cause) => this.#fail(cause))
       : this.post(connection, { path, body, timeoutMs }));
     try {
       const reply = call.reply.decode(response);

@@ -10,7 +10,14 @@ import type { Duplex } from "node:stream";
 import { MalformedError } from "../../lib/bytes.ts";
 import type { Histogram } from "../../lib/histogram.ts";
 import { TransientMap } from "../../lib/transient-map.ts";
-import { type Frame, frameBytes, FrameReader, nextFrameId, progressBody, writeFrame } from "./frames.ts";
+import {
+  type Frame,
+  frameBytes,
+  FrameReader,
+  nextFrameId,
+  progressBody,
+  writeFrame,
+} from "./frames.ts";
 import { PostError } from "./post.ts";
 import { HANDLED, MESSAGES_FRAME, PING, PROGRESS, REFUSED } from "./protocol.ts";
 

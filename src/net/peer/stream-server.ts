@@ -9,7 +9,16 @@ import { CAPABILITY_HEADERS } from "./capabilities.ts";
 import { type Frame, FrameReader, progressBody, writeFrame } from "./frames.ts";
 import { type Admission, checkMember, type Sender } from "./identity.ts";
 import { type PeerRequestDeps, SERVED_CALLS, serveRequest } from "./peer-requests.ts";
-import { HANDLED, FORMAT_HEADER, PING, PROGRESS, PROGRESS_BYTES_MIN, REFUSED, STREAM_PATH, STREAM_PROTOCOL } from "./protocol.ts";
+import {
+  HANDLED,
+  FORMAT_HEADER,
+  PING,
+  PROGRESS,
+  PROGRESS_BYTES_MIN,
+  REFUSED,
+  STREAM_PATH,
+  STREAM_PROTOCOL,
+} from "./protocol.ts";
 
 export interface StreamServerOptions extends PeerRequestDeps {
   readonly admission: Admission;
