@@ -16,8 +16,8 @@ export interface BodyLimits {
 const BODY_STEP_BYTES = 16 * KIB;
 
 /**
- * Closes connections whose body has stalled. While a body arrives, its sender gets interim responses,
- * and `onArriving` is called. Neither happens for a request that was rejected.
+ * Closes connections whose body has stalled. While a body arrives, its sender gets interim
+ * responses, and `onArriving` is called. Neither happens for a request that was rejected.
  */
 export function watchBodies(
   server: Server,

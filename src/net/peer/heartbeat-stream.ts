@@ -1,8 +1,8 @@
 /**
  * A second stream to a peer, on which heartbeats and votes overtake a backlog of the main stream.
  *
- * It carries copies, which Raft tolerates. The main stream still carries every message in order, and
- * only its failure makes the peer unreachable. So a failure of this stream loses nothing.
+ * It carries copies, which Raft tolerates. The main stream still carries every message in order,
+ * and only its failure makes the peer unreachable. So a failure of this stream loses nothing.
  */
 import type { Dispatcher } from "undici";
 import type { Message } from "../../core/raft/message.ts";
@@ -93,7 +93,7 @@ export class HeartbeatStream {
 
   /**
    * A link may pass small packets and lose large ones. Heartbeats must then stop too, or a leader
-   * that cannot replicate would stay. A new main stream does not end a stall before it has progress.
+   * that cannot replicate would stay. Only progress ends a stall, and a new stream does not.
    */
   #hasMovingBacklog(main: PeerStream): boolean {
     const { readBytes, unreadBytes } = main;

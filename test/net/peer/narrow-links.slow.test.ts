@@ -207,7 +207,7 @@ test.each([100 * KIB, COMMAND_BYTES])(
 );
 
 describe("the stream for heartbeats", () => {
-  test("stays open in an idle cluster, and takes no more than a heartbeat in ten seconds", async () => {
+  test("takes one heartbeat in ten seconds from the main stream of an idle cluster", async () => {
     const links = new Links(FAST, LAYOUTS["one link for all"]);
     await using cluster = await startCluster(2, links.topology);
     const { connections } = cluster.network;

@@ -1,6 +1,6 @@
 /**
- * Connections on loopback that pass links of limited bandwidth, on a simulated clock. A link accepts
- * all bytes at once, so a sender learns nothing from its socket, as with large kernel buffers.
+ * Connections on loopback that pass links of limited bandwidth, on a simulated clock. A link
+ * accepts all bytes at once, as large kernel buffers do, so a sender's socket shows no progress.
  */
 import { connect, type Socket } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
