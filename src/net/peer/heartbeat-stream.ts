@@ -6,7 +6,7 @@
  */
 import type { Dispatcher } from "undici";
 import type { Message } from "../../core/raft/message.ts";
-import { KEEP_ALIVE_MS, PeerCallError, type PeerLink } from "./peer-link.ts";
+import { PeerCallError, type PeerLink } from "./peer-link.ts";
 import { PeerStream } from "./peer-stream.ts";
 import { KIB, PROGRESS_BYTES_MIN } from "./protocol.ts";
 
@@ -15,6 +15,8 @@ export interface OvertakingLimits {
   readonly intervalMs: number;
   /** Nothing overtakes a backlog that has not moved for this long. */
   readonly stallMs: number;
+  /** How long the stream may be idle. The peer closes it after twice this time. */
+  readonly keepAliveMs: number;
 }
 
 export interface HeartbeatStreamOptions extends OvertakingLimits {
@@ -79,7 +81,7 @@ export class HeartbeatStream {
     if (!messages.every(isHeartbeat) || main.unreadBytes >= BACKLOG_BYTES) return false;
     const stream = this.#beside(main);
     const now = performance.now();
-    if (stream === null || now - this.#sentAt < KEEP_ALIVE_MS) return false;
+    if (stream === null || now - this.#sentAt < this.#options.keepAliveMs) return false;
     this.#sentAt = now;
     stream.sendWithoutPing(this.#options.encode(messages));
     return true;

@@ -70,11 +70,11 @@ export function transportLimits({
 }: Pick<RaftOptions, "heartbeatMs" | "electionMs">): TransportLimits {
   // Long enough that the transport never times out on a link that is fast enough for Raft.
   const timeoutMs = Math.max(10 * heartbeatMs, electionMs);
-  const { peerMs, transferMs } = timeoutsFor(electionMs);
+  const { peerMs, requestMs, transferMs } = timeoutsFor(electionMs);
   return {
     connectTimeoutMs: timeoutMs,
     messageTimeoutMs: timeoutMs,
-    overtaking: { intervalMs: heartbeatMs / 2, stallMs: electionMs },
+    overtaking: { intervalMs: heartbeatMs / 2, stallMs: electionMs, keepAliveMs: requestMs / 2 },
     callTimeoutMs: peerMs,
     // More than Raft sends while a narrow link carries its window, so that no append is dropped.
     outbox: { messages: MESSAGES_COUNT_MAX, bytes: 2 * MESSAGES_BODY_BYTES_MAX },

@@ -90,7 +90,7 @@ const REFUSAL_CHARS_MAX = 400;
 const ROUND_TRIP_FIRST_BUCKET_MS = 0.1;
 
 /** How long an idle connection is kept. The server keeps it for longer. */
-export const KEEP_ALIVE_MS = 10_000;
+const KEEP_ALIVE_MS = 10_000;
 
 export class PeerLink {
   readonly peer: NodeId;

@@ -13,7 +13,7 @@ import { raftOptions } from "../../../src/server/config/sizing.ts";
 import { emptySavedState } from "../../core/raft/defaults.ts";
 import { Prng } from "../../support/prng.ts";
 import { type Link, NarrowNetwork } from "./narrow-network.ts";
-import { identityOf, Lab } from "./peers.ts";
+import { identityOf, Lab, LONG_TIMEOUT_MS } from "./peers.ts";
 
 export const TIMING = { heartbeatMs: 100, electionMs: 500 } as const;
 /** The timeout that a follower gives a forwarded write. */
@@ -125,7 +125,10 @@ export async function startCluster(size: number, linkOf: Topology): Promise<Narr
   const ports: number[] = [];
   for (const member of members) {
     const onArriving = (peer: NodeId): void => member.step({ type: "arriving", peer });
-    ports.push((await lab.server({ id: member.id, handlers: member.handlers, onArriving })).port);
+    // The timeout of an idle socket runs on the real clock.
+    const limits = { headersTimeoutMs: LONG_TIMEOUT_MS };
+    const { id, handlers } = member;
+    ports.push((await lab.server({ id, handlers, onArriving, limits })).port);
   }
   for (const [from, { transport }] of members.entries()) {
     const urls = new Map<NodeId, string>();

@@ -3,7 +3,8 @@
  * peer transport with the default timeouts, on a simulated clock.
  */
 import { describe, expect, test } from "vitest";
-import { type NarrowCluster, startCluster, type Topology } from "./narrow-cluster.ts";
+import { peerServerLimits } from "../../../src/net/peer/peer-server.ts";
+import { type NarrowCluster, startCluster, TIMING, type Topology } from "./narrow-cluster.ts";
 import { Link, type LinkShape } from "./narrow-network.ts";
 
 const KIB = 1024;
@@ -207,21 +208,27 @@ test.each([100 * KIB, COMMAND_BYTES])(
 );
 
 describe("the stream for heartbeats", () => {
-  test("takes one heartbeat in ten seconds from the main stream of an idle cluster", async () => {
+  test("is kept open by heartbeats that an idle cluster sends anyway", async () => {
     const links = new Links(FAST, LAYOUTS["one link for all"]);
     await using cluster = await startCluster(2, links.topology);
-    const { connections } = cluster.network;
-    const before = connections.map(({ bytesWritten, bytesRead }) => ({ bytesWritten, bytesRead }));
-    const { messages } = cluster.members[0].transport.stats().get(cluster.members[1].id);
-    await cluster.network.run(20_000);
-    const grown = connections.map((socket, at) => ({
-      sent: socket.bytesWritten - before[at].bytesWritten,
-      received: socket.bytesRead - before[at].bytesRead,
-    }));
-    expect(grown).toHaveLength(4);
-    expect(grown.filter(({ sent, received }) => sent > 0 && received === 0)).toHaveLength(2);
-    const after = cluster.members[0].transport.stats().get(cluster.members[1].id);
-    expect(after.messages - messages).toBe(200 - 2);
+    const { network, members } = cluster;
+    const [leader, follower] = members;
+    const spares = network.connections.slice(2);
+    const counts = () => ({
+      messages: leader.transport.stats().get(follower.id).messages,
+      sent: spares.map(({ bytesWritten }) => bytesWritten),
+      received: spares.map(({ bytesRead }) => bytesRead),
+    });
+    expect(spares).toHaveLength(2);
+    for (let round = 0; round < 3; round++) {
+      const before = counts();
+      await network.run(peerServerLimits(TIMING.electionMs).headersTimeoutMs);
+      const after = counts();
+      // The main stream carries two of the 50 heartbeats less, and no ping is added.
+      expect(after.messages - before.messages).toBe(48);
+      expect(after.sent.map((bytes, at) => bytes > before.sent[at])).toEqual([true, true]);
+      expect(after.received).toEqual(before.received);
+    }
   });
 
   test("is opened again after its loss, which repeats no append", async () => {
