@@ -41,9 +41,14 @@ export interface PeerCall<Request = unknown, Reply = unknown> {
   };
   /** Removes the parts of a request that a peer with these capabilities would reject. */
   adapt?(request: Request, capabilities: Capabilities): Request;
+  /** Whether a POST of this request ends at its timeout, even while its bytes arrive. */
+  mustNotBeLate?(request: Request): boolean;
   /** Whether the reply is valid for this request. */
   fits?(request: Request, reply: Reply): boolean;
 }
+
+/** A smaller write may be the delete of a lock's key, which can release the lock if it is late. */
+const SMALL_WRITE_BYTES = 16 * KIB;
 
 const call = <Request, Reply>(declared: PeerCall<Request, Reply>) => declared;
 const nothing = checksummed(schemas.emptyBody);
@@ -65,6 +70,7 @@ export const PEER_CALLS = {
     bytesMax: MESSAGES_BODY_BYTES_MAX,
     frame: 1,
     outlastsBacklog: true,
+    mustNotBeLate: (proposals) => proposals.some(({ length }) => length < SMALL_WRITE_BYTES),
     request: checksummed(schemas.proposals),
     reply: checksummed(schemas.forwardReply),
     fits: ({ length }, reply) => reply.type === "refused" || reply.positions.length === length,

@@ -211,7 +211,7 @@ export class PeerLink {
       ? stream
           .call({ kind: frame, body, timeoutMs, outlastsBacklog })
           .catch((cause) => this.#fail(cause))
-      : this.post(connection, { path, body, timeoutMs }));
+      : this.post(connection, { path, body, timeoutMs }, call.mustNotBeLate?.(request) !== true));
     try {
       const reply = call.reply.decode(response);
       if (call.fits?.(request, reply) === false) throw new MalformedError("it does not fit");
@@ -223,9 +223,14 @@ export class PeerLink {
   }
 
   /** Resolves to the body of a successful response. Rejects with PeerCallError. */
-  async post(connection: Dispatcher, request: Omit<Post, "headers">): Promise<Uint8Array> {
+  async post(
+    connection: Dispatcher,
+    request: Omit<Post, "headers">,
+    wantsProgress = true,
+  ): Promise<Uint8Array> {
+    const progress = wantsProgress && { [WANTS_PROGRESS_HEADER]: "1" };
     const reply = await this.#send(request.path, (identity) => {
-      const headers = { "content-type": MEDIA_TYPE, [WANTS_PROGRESS_HEADER]: "1", ...identity };
+      const headers = { "content-type": MEDIA_TYPE, ...progress, ...identity };
       return post(connection, { ...request, headers, reset: this.#wasRejected });
     });
     return reply.body;

@@ -272,3 +272,17 @@ test("a request for digests keeps to its timeout behind a backlog", async () => 
   expect(outcome).toContain("no response within 1000 ms");
   expectUndisturbed(cluster);
 });
+
+test("a forwarded batch with a small write keeps to its timeout", async () => {
+  const links = new Links(ONE, LAYOUTS["the leader's downlink"]);
+  await using cluster = await startCluster(2, links.topology);
+  const [leader, follower] = cluster.members;
+  const commands = [new Uint8Array(100), new Uint8Array(MIB)];
+  let outcome = "waiting";
+  void follower.transport.calls.forward(leader.id, commands, 2_000).catch((error) => {
+    outcome = String(error);
+  });
+  await cluster.network.run(2_100);
+  expect(outcome).toContain("no response within 2000 ms");
+  expectUndisturbed(cluster);
+});
