@@ -49,6 +49,8 @@ export interface TransportLimits {
   readonly overtaking: OvertakingLimits;
   /** The timeout of a call that the peer can serve from its own state. */
   readonly callTimeoutMs: number;
+  /** The time limit of a call that must not be late. */
+  readonly requestTimeoutMs: number;
   readonly outbox: OutboxLimits;
   readonly batchBytesMax: number;
   /** The bounds of the backoff after failed requests. */
@@ -76,6 +78,7 @@ export function transportLimits({
     messageTimeoutMs: timeoutMs,
     overtaking: { intervalMs: heartbeatMs / 2, stallMs: electionMs, keepAliveMs: requestMs / 2 },
     callTimeoutMs: peerMs,
+    requestTimeoutMs: requestMs,
     // More than Raft sends while a narrow link carries its window, so that no append is dropped.
     outbox: { messages: MESSAGES_COUNT_MAX, bytes: 2 * MESSAGES_BODY_BYTES_MAX },
     batchBytesMax: 1024 * 1024, // A peer decodes a batch in one turn.
@@ -212,6 +215,7 @@ export class HttpTransport {
       peer: id,
       url,
       connectTimeoutMs,
+      requestTimeoutMs: limits.requestTimeoutMs,
       connector: this.#options.connectorTo?.(id, connectTimeoutMs) ?? null,
       epoch: () => this.#options.epochOf(id),
       known: () => this.#options.knownOf?.(id) ?? null,

@@ -41,7 +41,7 @@ export interface PeerCall<Request = unknown, Reply = unknown> {
   };
   /** Removes the parts of a request that a peer with these capabilities would reject. */
   adapt?(request: Request, capabilities: Capabilities): Request;
-  /** Whether a POST of this request ends at its timeout, even while its bytes arrive. */
+  /** Whether a POST of this request ends after one request timeout, even while its bytes arrive. */
   mustNotBeLate?(request: Request): boolean;
   /** Whether the reply is valid for this request. */
   fits?(request: Request, reply: Reply): boolean;

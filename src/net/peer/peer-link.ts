@@ -64,6 +64,8 @@ export interface PeerLinkOptions {
   /** The peer URL, such as `http://10.0.0.4:5001`. */
   readonly url: string;
   readonly connectTimeoutMs: number;
+  /** The time limit of a call that must not be late. */
+  readonly requestTimeoutMs: number;
   /** Resolves the host, and opens a connection. Null selects undici's default. */
   readonly connector: buildConnector.connector | null;
   /**
@@ -211,7 +213,12 @@ export class PeerLink {
       ? stream
           .call({ kind: frame, body, timeoutMs, outlastsBacklog })
           .catch((cause) => this.#fail(cause))
-      : this.post(connection, { path, body, timeoutMs }, call.mustNotBeLate?.(request) !== true));
+      : this.post(connection, {
+          path,
+          body,
+          timeoutMs,
+          limitMs: call.mustNotBeLate?.(request) ? this.#options.requestTimeoutMs : undefined,
+        }));
     try {
       const reply = call.reply.decode(response);
       if (call.fits?.(request, reply) === false) throw new MalformedError("it does not fit");
@@ -223,14 +230,9 @@ export class PeerLink {
   }
 
   /** Resolves to the body of a successful response. Rejects with PeerCallError. */
-  async post(
-    connection: Dispatcher,
-    request: Omit<Post, "headers">,
-    wantsProgress = true,
-  ): Promise<Uint8Array> {
-    const progress = wantsProgress && { [WANTS_PROGRESS_HEADER]: "1" };
+  async post(connection: Dispatcher, request: Omit<Post, "headers">): Promise<Uint8Array> {
     const reply = await this.#send(request.path, (identity) => {
-      const headers = { "content-type": MEDIA_TYPE, ...progress, ...identity };
+      const headers = { "content-type": MEDIA_TYPE, [WANTS_PROGRESS_HEADER]: "1", ...identity };
       return post(connection, { ...request, headers, reset: this.#wasRejected });
     });
     return reply.body;

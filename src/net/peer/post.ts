@@ -18,6 +18,8 @@ export interface Post {
    * and with each interim response, which reports that more of the body has arrived.
    */
   readonly timeoutMs: number;
+  /** Progress does not extend the request beyond this time. Default: no limit. */
+  readonly limitMs?: number | undefined;
   /** Whether to close the connection after the response. */
   readonly reset?: boolean;
 }
@@ -48,9 +50,12 @@ export class PostError extends Error {
 }
 
 /** Resolves to the response, with any status. Rejects with a PostError. Never sends twice. */
-export function post(dispatcher: Dispatcher, { timeoutMs, ...request }: Post): Promise<PostReply> {
+export function post(
+  dispatcher: Dispatcher,
+  { timeoutMs, limitMs, ...request }: Post,
+): Promise<PostReply> {
   return new Promise((resolve, reject) => {
-    const exchange = new Exchange(timeoutMs, { resolve, reject });
+    const exchange = new Exchange(timeoutMs, { resolve, reject }, limitMs);
     const options = { method: "POST", idempotent: false, blocking: true } as const;
     dispatcher.dispatch({ ...options, ...request }, exchange);
   });
@@ -82,14 +87,17 @@ interface Outcome {
 class Exchange implements Dispatcher.DispatchHandler {
   readonly #outcome: Outcome;
   readonly #deadline: NodeJS.Timeout;
+  /** Until this time, progress starts the timeout again. */
+  readonly #extendsUntil: number;
   readonly #chunks: Buffer[] = [];
   #controller: Dispatcher.DispatchController | null = null;
   #status = 0;
   #headers: IncomingHttpHeaders = {};
   #settled = false;
 
-  constructor(timeoutMs: number, outcome: Outcome) {
+  constructor(timeoutMs: number, outcome: Outcome, limitMs = Number.POSITIVE_INFINITY) {
     this.#outcome = outcome;
+    this.#extendsUntil = performance.now() + limitMs - timeoutMs;
     this.#deadline = setTimeout(() => {
       const late = new Error(`no response within ${timeoutMs} ms`);
       this.#fail(late);
@@ -110,7 +118,7 @@ class Exchange implements Dispatcher.DispatchHandler {
     status: number,
     headers: IncomingHttpHeaders,
   ): void {
-    this.#deadline.refresh();
+    this.#onProgress();
     this.#status = status;
     this.#headers = headers;
   }
@@ -121,7 +129,7 @@ class Exchange implements Dispatcher.DispatchHandler {
   }
 
   onResponseData(_controller: Dispatcher.DispatchController, chunk: Buffer): void {
-    this.#deadline.refresh();
+    this.#onProgress();
     this.#chunks.push(chunk);
   }
 
@@ -134,6 +142,10 @@ class Exchange implements Dispatcher.DispatchHandler {
 
   onResponseError(_controller: Dispatcher.DispatchController, error: Error): void {
     this.#fail(error);
+  }
+
+  #onProgress(): void {
+    if (performance.now() <= this.#extendsUntil) this.#deadline.refresh();
   }
 
   #fail(error: Error): void {
