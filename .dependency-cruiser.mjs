@@ -17,6 +17,7 @@ const groups = [
 ];
 
 const core = ["lib", "core/raft", "core/kv", "core/storage", "core/driver"];
+const restoring = ["backup/targets", "backup/layout", "backup/reading"];
 
 /**
  * Folder → the other folders it may import. A folder includes its subfolders, except those that
@@ -90,7 +91,11 @@ const allowed = {
     "etcd",
     "server/process",
   ],
-  backup: [...core, "net/request", "service", "etcd/files"],
+  "backup/targets": ["lib"],
+  "backup/layout": [...core, "backup/targets"],
+  // A node writes without a secret key, and a restore reads without a node. Neither needs the other.
+  "backup/writing": [...core, "net/request", "service", "backup/targets", "backup/layout"],
+  "backup/reading": [...core, "service", "etcd/files", "backup/targets", "backup/layout"],
   "server/bootstrap": [
     ...core,
     "net/listener",
@@ -103,14 +108,14 @@ const allowed = {
     "server/process",
     "server/config",
     "server/tls",
-    "backup",
+    ...restoring,
   ],
   "server/offline": [
     ...core,
     "service/cluster",
     "etcd/files",
     "server/config",
-    "backup",
+    ...restoring,
     "server/bootstrap",
   ],
   // The wiring of a running node. It may import everything except the command line.
@@ -128,7 +133,8 @@ const allowed = {
     "server/config",
     "server/tls",
     "server/metrics",
-    "backup",
+    ...restoring,
+    "backup/writing",
     "server/bootstrap",
     "server/offline",
   ],
@@ -144,7 +150,7 @@ const allowed = {
     "server/process",
     "server/config",
     "server/tls",
-    "backup",
+    ...restoring,
     "server/bootstrap",
     "server/offline",
     "server",

@@ -5,14 +5,19 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setImmediate as pause } from "node:timers/promises";
-import { archiveFolder, encodePart, labelName, partName } from "../src/backup/archive-format.ts";
-import { prune } from "../src/backup/archive-pruning.ts";
-import { findTail, survey } from "../src/backup/archive-survey.ts";
-import { listTimelines } from "../src/backup/timelines.ts";
-import { Identities } from "../src/backup/decryption.ts";
-import { FolderTarget } from "../src/backup/folder-target.ts";
-import { inspectLocation } from "../src/backup/inspect-location.ts";
-import { backupName } from "../src/backup/target.ts";
+import {
+  archiveFolder,
+  encodePart,
+  labelName,
+  partName,
+} from "../src/backup/layout/archive-format.ts";
+import { prune } from "../src/backup/writing/archive-pruning.ts";
+import { findTail, survey } from "../src/backup/layout/archive-survey.ts";
+import { listTimelines } from "../src/backup/layout/timelines.ts";
+import { Identities } from "../src/backup/reading/decryption.ts";
+import { FolderTarget } from "../src/backup/targets/folder-target.ts";
+import { inspectLocation } from "../src/backup/reading/inspect-location.ts";
+import { backupName } from "../src/backup/targets/target.ts";
 import { encodeCommand } from "../src/core/kv/commands/command.ts";
 import { KvStore } from "../src/core/kv/store.ts";
 import { makeEntry } from "../src/core/raft/entry.ts";

@@ -1,5 +1,5 @@
 /** Measures the prefixes in a backup or an etcd snapshot. */
-import { readStore } from "../backup/read-store.ts";
+import { readStore } from "../backup/reading/read-store.ts";
 import type { Usage } from "../client/index.ts";
 import { keyFromBytes } from "../core/kv/mvcc/key.ts";
 import { runToCompletion } from "../core/kv/mvcc/range.ts";

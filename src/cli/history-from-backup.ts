@@ -1,9 +1,9 @@
 /** Reads the changes for `quorate history --from`, and says which periods it has searched. */
 import { Buffer } from "node:buffer";
-import { type SearchStep, searchArchive } from "../backup/archive-search.ts";
-import { Identities } from "../backup/decryption.ts";
-import { type PastState, readStore, revisionBefore } from "../backup/read-store.ts";
-import { describeState } from "../backup/replay.ts";
+import { type SearchStep, searchArchive } from "../backup/reading/archive-search.ts";
+import { Identities } from "../backup/reading/decryption.ts";
+import { type PastState, readStore, revisionBefore } from "../backup/reading/read-store.ts";
+import { describeState } from "../backup/reading/replay.ts";
 import { decodeEvent } from "../client/watch-stream.ts";
 import { expandChanges } from "../core/kv/mvcc/deleted-range.ts";
 import type { Key } from "../core/kv/mvcc/key.ts";

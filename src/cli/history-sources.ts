@@ -1,5 +1,5 @@
 /** What `quorate history` needs from a source of changes, and the cluster as such a source. */
-import type { RestorePoint } from "../backup/backup-content.ts";
+import type { RestorePoint } from "../backup/reading/backup-content.ts";
 import { QuorateError } from "../client/error.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { historyAt, timesOf } from "./history.ts";

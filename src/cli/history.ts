@@ -1,7 +1,7 @@
 /** Asks the cluster for the revision at a time, and for the times of revisions. */
 import type { Caller } from "../client/caller.ts";
 import { buildQueryString } from "../client/values.ts";
-import type { RestorePoint } from "../backup/backup-content.ts";
+import type { RestorePoint } from "../backup/reading/backup-content.ts";
 
 /** The part of `GET /v1/history` that commands use. */
 interface HistoryJson {

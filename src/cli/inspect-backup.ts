@@ -1,9 +1,9 @@
 /** `quorate inspect` for a backup: reads all of it, and prints a summary. */
 import { closeSync, openSync, readSync, statSync } from "node:fs";
-import { isS3 } from "../backup/open-target.ts";
-import { readStore } from "../backup/read-store.ts";
-import { isDamage } from "../backup/replay.ts";
-import { reasonOf } from "../backup/target.ts";
+import { isS3 } from "../backup/targets/open-target.ts";
+import { readStore } from "../backup/reading/read-store.ts";
+import { isDamage } from "../backup/reading/replay.ts";
+import { reasonOf } from "../backup/targets/target.ts";
 import { formatTime } from "../lib/time.nodejs.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import type { Output } from "./output.ts";

@@ -1,12 +1,16 @@
 /** `quorate inspect` for a `--backup-to` location: what it can restore, and what is damaged. */
 import { readdirSync, statSync } from "node:fs";
-import { noBackupError } from "../backup/read-backup.ts";
-import { timelinesIn } from "../backup/select-timeline.ts";
-import { describeOrigin, headsOf, newestOf, type Timeline } from "../backup/timelines.ts";
-import { Identities } from "../backup/decryption.ts";
-import { inspectLocation, type LocationReport, type Moment } from "../backup/inspect-location.ts";
-import { isS3, splitObject } from "../backup/open-target.ts";
-import { CLUSTER_PREFIX, parseBackupName } from "../backup/target.ts";
+import { noBackupError } from "../backup/reading/read-backup.ts";
+import { timelinesIn } from "../backup/reading/select-timeline.ts";
+import { describeOrigin, headsOf, newestOf, type Timeline } from "../backup/layout/timelines.ts";
+import { Identities } from "../backup/reading/decryption.ts";
+import {
+  inspectLocation,
+  type LocationReport,
+  type Moment,
+} from "../backup/reading/inspect-location.ts";
+import { isS3, splitObject } from "../backup/targets/open-target.ts";
+import { CLUSTER_PREFIX, parseBackupName } from "../backup/targets/target.ts";
 import { formatTime } from "../lib/time.nodejs.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { Output } from "./output.ts";

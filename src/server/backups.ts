@@ -1,8 +1,8 @@
 /** Connects the backups and the log archive to a node. */
-import { type BackupSettings, backupRankOf, tickMsOf } from "../backup/archive-steps.ts";
-import { Archiver } from "../backup/archiver.ts";
-import type { BackupSource } from "../backup/archiver-deps.ts";
-import type { BackupTarget } from "../backup/target.ts";
+import { type BackupSettings, backupRankOf, tickMsOf } from "../backup/writing/archive-steps.ts";
+import { Archiver } from "../backup/writing/archiver.ts";
+import type { BackupSource } from "../backup/writing/archiver-deps.ts";
+import type { BackupTarget } from "../backup/targets/target.ts";
 import { nodeClock } from "../lib/clock.nodejs.ts";
 import { asCallError } from "../service/cluster/leader-calls.ts";
 import type { NodeReport } from "../net/peer/report-codec.ts";

@@ -1,8 +1,8 @@
 /** The first stage of startup: everything that depends only on the settings. */
-import { openBackupTarget } from "../backup/open-target.ts";
+import { openBackupTarget } from "../backup/targets/open-target.ts";
 import { checkNodeInternals } from "../net/listener/nodejs-internals.ts";
-import type { BackupTarget } from "../backup/target.ts";
-import { backupWarnings } from "../backup/warnings.ts";
+import type { BackupTarget } from "../backup/targets/target.ts";
+import { backupWarnings } from "../backup/targets/warnings.ts";
 import type { Config } from "./config/config.ts";
 import { withFlagsOf } from "./config/etcd/translate.ts";
 import { memoryAllowances, memoryLimits, raisedLimitsWarning } from "./config/memory.ts";

@@ -1,10 +1,10 @@
 /** Applies `--restore-from` and `--ignore-backups`, once all founders are known to be empty. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import type { BackupContent, ReadBackupOptions } from "../backup/backup-content.ts";
-import { identitiesOf } from "../backup/decryption.ts";
-import { findTimeline, timelinesIn } from "../backup/select-timeline.ts";
-import { describeTimeline, headsOf, type Timeline } from "../backup/timelines.ts";
+import type { BackupContent, ReadBackupOptions } from "../backup/reading/backup-content.ts";
+import { identitiesOf } from "../backup/reading/decryption.ts";
+import { findTimeline, timelinesIn } from "../backup/reading/select-timeline.ts";
+import { describeTimeline, headsOf, type Timeline } from "../backup/layout/timelines.ts";
 import type { Member } from "../core/raft/types.ts";
 import { IDENTITY_FILE, type NodeIdentity, readIdentity } from "../core/driver/identity.ts";
 import type { Disk } from "../core/storage/disk.ts";

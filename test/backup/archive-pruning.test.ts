@@ -1,7 +1,7 @@
 /** Which backups a prune keeps, if three are to be kept and one is due every hour. */
 import { expect, test } from "vitest";
-import { prune } from "../../src/backup/archive-pruning.ts";
-import { backupName } from "../../src/backup/target.ts";
+import { prune } from "../../src/backup/writing/archive-pruning.ts";
+import { backupName } from "../../src/backup/targets/target.ts";
 
 const MINUTE = 60_000;
 

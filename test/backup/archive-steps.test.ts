@@ -1,6 +1,6 @@
 /** When a member repeats a full backup that another one has begun. */
 import { expect, test } from "vitest";
-import { nextStep } from "../../src/backup/archive-steps.ts";
+import { nextStep } from "../../src/backup/writing/archive-steps.ts";
 
 const settings = { backupMs: 3_600_000, partMs: 1_000, keep: 3, queueBytesMax: 4_000 };
 

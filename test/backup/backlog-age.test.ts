@@ -1,6 +1,6 @@
 /** An entry is written at time 0. The cluster runs for 1 s, and then has no leader for 9 s. */
 import { expect, test } from "vitest";
-import { BacklogAge } from "../../src/backup/backlog-age.ts";
+import { BacklogAge } from "../../src/backup/writing/backlog-age.ts";
 import { WallClocks } from "../../src/core/kv/mvcc/wall-clocks.ts";
 
 const HOUR_MS = 3_600_000;

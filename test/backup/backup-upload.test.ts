@@ -1,7 +1,7 @@
 /** The upload of a full backup beside overwrites. */
 import { buffer } from "node:stream/consumers";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { uploadBackup } from "../../src/backup/backup-upload.ts";
+import { uploadBackup } from "../../src/backup/writing/backup-upload.ts";
 import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import { Lab, linearizable, putOf, within } from "../service/lab.ts";
 

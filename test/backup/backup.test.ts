@@ -2,8 +2,8 @@
 import { expect, test } from "vitest";
 import type { NodeId } from "../../src/core/raft/types.ts";
 import { clusterIdFromEtcdId } from "../../src/service/cluster/member-ids.nodejs.ts";
-import { backupName, clusterIdOfBackup, parseBackupName } from "../../src/backup/target.ts";
-import { backupRankOf } from "../../src/backup/archive-steps.ts";
+import { backupName, clusterIdOfBackup, parseBackupName } from "../../src/backup/targets/target.ts";
+import { backupRankOf } from "../../src/backup/writing/archive-steps.ts";
 
 const [n1, n2, n3] = ["n1", "n2", "n3"] as NodeId[] as [NodeId, NodeId, NodeId];
 

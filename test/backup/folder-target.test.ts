@@ -11,8 +11,8 @@ import {
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { FolderTarget } from "../../src/backup/folder-target.ts";
-import { backupName } from "../../src/backup/target.ts";
+import { FolderTarget } from "../../src/backup/targets/folder-target.ts";
+import { backupName } from "../../src/backup/targets/target.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 
 test("concurrent backups with the same name do not corrupt each other", async () => {

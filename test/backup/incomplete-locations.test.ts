@@ -2,9 +2,9 @@
 import { readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { archiveFolder, parseListing, sealName } from "../../src/backup/archive-format.ts";
-import { findTail } from "../../src/backup/archive-survey.ts";
-import { readStore } from "../../src/backup/read-store.ts";
+import { archiveFolder, parseListing, sealName } from "../../src/backup/layout/archive-format.ts";
+import { findTail } from "../../src/backup/layout/archive-survey.ts";
+import { readStore } from "../../src/backup/reading/read-store.ts";
 import { inProcess } from "../cli/in-process.ts";
 import { archive, NOON } from "./sample-archive.ts";
 import { firstCluster } from "./sample-timelines.ts";

@@ -2,8 +2,13 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { archiveFolder, labelName, sortKeyOf, startName } from "../../src/backup/archive-format.ts";
-import { FolderTarget } from "../../src/backup/folder-target.ts";
+import {
+  archiveFolder,
+  labelName,
+  sortKeyOf,
+  startName,
+} from "../../src/backup/layout/archive-format.ts";
+import { FolderTarget } from "../../src/backup/targets/folder-target.ts";
 import { until } from "../support/until.ts";
 import { start } from "./archiving-cluster.ts";
 

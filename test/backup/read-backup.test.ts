@@ -3,7 +3,7 @@ import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
-import { readSelected } from "../../src/backup/read-backup.ts";
+import { readSelected } from "../../src/backup/reading/read-backup.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 
 test("a file that is removed before it is opened causes one error, and no crash", async () => {

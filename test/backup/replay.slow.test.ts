@@ -3,11 +3,11 @@ import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:
 import { basename, dirname, join } from "node:path";
 import { armor, Encrypter, generateIdentity, identityToRecipient } from "age-encryption";
 import { describe, expect, test } from "vitest";
-import { sealName } from "../../src/backup/archive-format.ts";
-import { prune } from "../../src/backup/archive-pruning.ts";
-import { encryptedTarget } from "../../src/backup/encryption.ts";
-import { FolderTarget } from "../../src/backup/folder-target.ts";
-import { readStore } from "../../src/backup/read-store.ts";
+import { sealName } from "../../src/backup/layout/archive-format.ts";
+import { prune } from "../../src/backup/writing/archive-pruning.ts";
+import { encryptedTarget } from "../../src/backup/targets/encryption.ts";
+import { FolderTarget } from "../../src/backup/targets/folder-target.ts";
+import { readStore } from "../../src/backup/reading/read-store.ts";
 import { restore } from "../../src/server/offline/restore.ts";
 import { encodeCommand } from "../../src/core/kv/commands/command.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";

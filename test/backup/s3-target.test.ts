@@ -13,12 +13,12 @@ import { buffer } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { rootCertificates } from "node:tls";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
-import { openBackupTarget } from "../../src/backup/open-target.ts";
-import { s3ConnectionOf } from "../../src/backup/s3-connection.ts";
-import { openS3 } from "../../src/backup/s3-target.ts";
-import { type BackupTarget, backupName } from "../../src/backup/target.ts";
+import { openBackupTarget } from "../../src/backup/targets/open-target.ts";
+import { s3ConnectionOf } from "../../src/backup/targets/s3-connection.ts";
+import { openS3 } from "../../src/backup/targets/s3-target.ts";
+import { type BackupTarget, backupName } from "../../src/backup/targets/target.ts";
 import { OperatorError } from "../../src/lib/operator-error.ts";
-import { readBackup } from "../../src/backup/read-backup.ts";
+import { readBackup } from "../../src/backup/reading/read-backup.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { until } from "../support/until.ts";
 

@@ -9,11 +9,11 @@ import {
   labelName,
   partName,
   startName,
-} from "../../src/backup/archive-format.ts";
-import { encryptedTarget } from "../../src/backup/encryption.ts";
-import { FolderTarget } from "../../src/backup/folder-target.ts";
-import { readStore } from "../../src/backup/read-store.ts";
-import { backupName } from "../../src/backup/target.ts";
+} from "../../src/backup/layout/archive-format.ts";
+import { encryptedTarget } from "../../src/backup/targets/encryption.ts";
+import { FolderTarget } from "../../src/backup/targets/folder-target.ts";
+import { readStore } from "../../src/backup/reading/read-store.ts";
+import { backupName } from "../../src/backup/targets/target.ts";
 import { encodeCommand } from "../../src/core/kv/commands/command.ts";
 import { KvStore } from "../../src/core/kv/store.ts";
 import { makeEntry } from "../../src/core/raft/entry.ts";

@@ -7,12 +7,12 @@ import {
   labelName,
   partName,
   startName,
-} from "../../src/backup/archive-format.ts";
-import { readStored } from "../../src/backup/backup-file.ts";
-import { FolderTarget } from "../../src/backup/folder-target.ts";
-import { readBackup } from "../../src/backup/read-backup.ts";
-import { backupName } from "../../src/backup/target.ts";
-import { listTimelines, originMarksOf } from "../../src/backup/timelines.ts";
+} from "../../src/backup/layout/archive-format.ts";
+import { readStored } from "../../src/backup/reading/backup-file.ts";
+import { FolderTarget } from "../../src/backup/targets/folder-target.ts";
+import { readBackup } from "../../src/backup/reading/read-backup.ts";
+import { backupName } from "../../src/backup/targets/target.ts";
+import { listTimelines, originMarksOf } from "../../src/backup/layout/timelines.ts";
 import { encodeCommand } from "../../src/core/kv/commands/command.ts";
 import { KvStore } from "../../src/core/kv/store.ts";
 import { makeEntry } from "../../src/core/raft/entry.ts";

@@ -1,6 +1,6 @@
 /** The schedule of full backups, without a log archive and on a fake clock. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { backupName, parseBackupName } from "../../src/backup/target.ts";
+import { backupName, parseBackupName } from "../../src/backup/targets/target.ts";
 import { KvStore } from "../../src/core/kv/store.ts";
 import { chunksOf, restore } from "../core/kv/fixtures.ts";
 import { testJobs } from "../support/jobs.ts";

@@ -1,6 +1,6 @@
 /** Runs an archiver as a node does, on the real clock. */
-import { tickMsOf } from "../../src/backup/archive-steps.ts";
-import { Archiver } from "../../src/backup/archiver.ts";
+import { tickMsOf } from "../../src/backup/writing/archive-steps.ts";
+import { Archiver } from "../../src/backup/writing/archiver.ts";
 import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 
 export function startArchiver({ source, target, settings, jobs, lines }): Archiver {

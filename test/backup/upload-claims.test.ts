@@ -1,6 +1,6 @@
 /** Which of two members may upload the next part. */
 import { expect, test } from "vitest";
-import { UploadClaims } from "../../src/backup/upload-claims.ts";
+import { UploadClaims } from "../../src/backup/writing/upload-claims.ts";
 
 const TAIL = { lastLabel: "one.label", backupNames: "one.label 1" };
 const INTERVAL_MS = 1_000;

@@ -1,6 +1,6 @@
 /** Warnings about backup settings that would fail only in a disaster. */
 import { expect, test } from "vitest";
-import { backupWarnings, isEphemeral } from "../../src/backup/warnings.ts";
+import { backupWarnings, isEphemeral } from "../../src/backup/targets/warnings.ts";
 
 const mount = (source: string, point: string, type = "ext4") =>
   `30 20 0:25 ${source} ${point} rw - ${type} /dev/sda rw\n`;

@@ -1,7 +1,7 @@
 /** In containers with a memory limit, every write of a long burst reaches the log archive. */
 import { chmodSync } from "node:fs";
 import { describe, expect, onTestFinished, test } from "vitest";
-import { readStore } from "../../src/backup/read-store.ts";
+import { readStore } from "../../src/backup/reading/read-store.ts";
 import { printed, quorate } from "../cli/run.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { PROGRAM } from "../support/node-process.ts";

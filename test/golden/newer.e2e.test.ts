@@ -22,7 +22,7 @@ import {
 } from "../../src/core/driver/identity.ts";
 import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import { openOrRepair } from "../../src/core/driver/repair.ts";
-import { readBackup } from "../../src/backup/read-backup.ts";
+import { readBackup } from "../../src/backup/reading/read-backup.ts";
 import {
   logLimits,
   raftOptions,

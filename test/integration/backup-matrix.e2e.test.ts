@@ -10,9 +10,9 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { Maintenance } from "../../src/etcd/proto/etcd_pb.ts";
 import type { KvStore } from "../../src/core/kv/store.ts";
 import type { NodeId } from "../../src/core/raft/types.ts";
-import { openTarget } from "../../src/backup/open-target.ts";
-import { backupName } from "../../src/backup/target.ts";
-import { readBackup } from "../../src/backup/read-backup.ts";
+import { openTarget } from "../../src/backup/targets/open-target.ts";
+import { backupName } from "../../src/backup/targets/target.ts";
+import { readBackup } from "../../src/backup/reading/read-backup.ts";
 import { restore } from "../../src/server/offline/restore.ts";
 import { PROGRAM, printed, quorate } from "../cli/run.ts";
 import { RpcClient } from "../etcd/api/rpc-client.ts";

@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { readBackup } from "../../src/backup/read-backup.ts";
+import { readBackup } from "../../src/backup/reading/read-backup.ts";
 import { restore } from "../../src/server/offline/restore.ts";
 import { contentsOf } from "../server/bootstrap/data-dirs.ts";
 import { collectBackup } from "../service/backup-helpers.ts";

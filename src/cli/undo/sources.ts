@@ -1,5 +1,5 @@
 /** Where an undo reads the earlier state: the cluster's history, or a backup. */
-import { type PastState, readStore } from "../../backup/read-store.ts";
+import { type PastState, readStore } from "../../backup/reading/read-store.ts";
 import { QuorateError } from "../../client/error.ts";
 import { type KeyLease, type KeyState, keysAt, type Send, type Target } from "../../client/undo.ts";
 import { validateLeaseId } from "../../client/values.ts";

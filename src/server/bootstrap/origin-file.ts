@@ -2,9 +2,9 @@
  * Keeps the origin of a restored cluster in its data directory. The node copies it to its backup
  * location, so a restore needs no write access there, and a rehearsal leaves no trace.
  */
-import { type Origin, originName, parseOrigin } from "../../backup/archive-format.ts";
-import type { BackupContent } from "../../backup/backup-content.ts";
-import { lastIndexOf, newestOf, UNKNOWN_CLUSTER } from "../../backup/timelines.ts";
+import { type Origin, originName, parseOrigin } from "../../backup/layout/archive-format.ts";
+import type { BackupContent } from "../../backup/reading/backup-content.ts";
+import { lastIndexOf, newestOf, UNKNOWN_CLUSTER } from "../../backup/layout/timelines.ts";
 import { FIXED_RULES } from "../../core/kv/rules.ts";
 import { KvStore } from "../../core/kv/store.ts";
 import { type Disk, replaceFile } from "../../core/storage/disk.ts";

@@ -12,7 +12,7 @@ import { etcdSnapshot } from "../../../src/etcd/files/snapshot-writer.ts";
 import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
 import { KvStore } from "../../../src/core/kv/store.ts";
 import { byteStringToBytes } from "../../../src/lib/bytes.ts";
-import { readBackup } from "../../../src/backup/read-backup.ts";
+import { readBackup } from "../../../src/backup/reading/read-backup.ts";
 import { restore } from "../../../src/server/offline/restore.ts";
 import { verifyPassword } from "../../../src/service/auth/secrets.nodejs.ts";
 import { apply, compact, del, put } from "../../core/kv/fixtures.ts";

@@ -12,7 +12,7 @@ import { prepareDataDirectory } from "../../../src/server/bootstrap/directory/da
 import { convertEtcdData } from "../../../src/server/bootstrap/swap/conversion.ts";
 import { SWAP_ADVICE } from "../../../src/server/bootstrap/swap/advice.ts";
 import { readNewestState } from "../../../src/server/offline/stopped-members.ts";
-import { readBackup } from "../../../src/backup/read-backup.ts";
+import { readBackup } from "../../../src/backup/reading/read-backup.ts";
 import { readStatus } from "../../../src/server/bootstrap/swap/status.ts";
 import { ReadOnlyNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
 import { fixtureOf, historyIn, storeFrom, VERSIONS } from "../../etcd/files/fixtures.ts";

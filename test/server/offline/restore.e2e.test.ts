@@ -4,9 +4,9 @@ import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSyn
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { beforeEach, expect, onTestFinished, test } from "vitest";
-import { backupName } from "../../../src/backup/target.ts";
+import { backupName } from "../../../src/backup/targets/target.ts";
 import { OperatorError } from "../../../src/lib/operator-error.ts";
-import { readBackup } from "../../../src/backup/read-backup.ts";
+import { readBackup } from "../../../src/backup/reading/read-backup.ts";
 import { clusterIdOf } from "../../../src/server/bootstrap/cluster-ids.ts";
 import { revisionBumpEntry, restore } from "../../../src/server/offline/restore.ts";
 import { decodeCommand } from "../../../src/core/kv/commands/command.ts";

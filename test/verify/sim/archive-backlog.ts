@@ -2,8 +2,8 @@
  * Lets the archive fall behind, and then catch up over a link of limited bandwidth while the writes
  * continue. It checks the guarantee in docs/DESIGN-NOTES.md#the-log-archive.
  */
-import { replay } from "../../../src/backup/replay-line.ts";
-import { listTimelines } from "../../../src/backup/timelines.ts";
+import { replay } from "../../../src/backup/reading/replay-line.ts";
+import { listTimelines } from "../../../src/backup/layout/timelines.ts";
 import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
 import { assert } from "../../../src/lib/assert.ts";
 import { put } from "../../core/kv/fixtures.ts";

@@ -1,7 +1,7 @@
 /** Three simulated nodes that archive to one location, and the faults that can strike them. */
 import { setImmediate as othersHaveRun } from "node:timers/promises";
-import { backupRankOf, tickMsOf } from "../../../src/backup/archive-steps.ts";
-import { Archiver } from "../../../src/backup/archiver.ts";
+import { backupRankOf, tickMsOf } from "../../../src/backup/writing/archive-steps.ts";
+import { Archiver } from "../../../src/backup/writing/archiver.ts";
 import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
 import { NO_QUOTA } from "../../../src/core/kv/state.ts";
 import { assert } from "../../../src/lib/assert.ts";

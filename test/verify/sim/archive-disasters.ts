@@ -4,13 +4,13 @@
  * be exact, and it may refuse only a state that it lacks. The operator follows the advice at forks.
  */
 import { basename } from "node:path";
-import type { Archiver } from "../../../src/backup/archiver.ts";
-import { readStored } from "../../../src/backup/backup-file.ts";
-import { Identities } from "../../../src/backup/decryption.ts";
-import { inspectLocation } from "../../../src/backup/inspect-location.ts";
-import { replay } from "../../../src/backup/replay-line.ts";
-import { selectTimeline } from "../../../src/backup/select-timeline.ts";
-import { listTimelines } from "../../../src/backup/timelines.ts";
+import type { Archiver } from "../../../src/backup/writing/archiver.ts";
+import { readStored } from "../../../src/backup/reading/backup-file.ts";
+import { Identities } from "../../../src/backup/reading/decryption.ts";
+import { inspectLocation } from "../../../src/backup/reading/inspect-location.ts";
+import { replay } from "../../../src/backup/reading/replay-line.ts";
+import { selectTimeline } from "../../../src/backup/reading/select-timeline.ts";
+import { listTimelines } from "../../../src/backup/layout/timelines.ts";
 import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
 import { downgradedChunks } from "../../../src/core/kv/snapshot/downgrade.ts";
 import { makeEntry } from "../../../src/core/raft/entry.ts";

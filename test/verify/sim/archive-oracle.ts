@@ -1,7 +1,7 @@
 /** Tells which states a simulated location has, regardless of generations and labels. */
-import { decodePart, parseListing } from "../../../src/backup/archive-format.ts";
-import { readStored } from "../../../src/backup/backup-file.ts";
-import { parseBackupName } from "../../../src/backup/target.ts";
+import { decodePart, parseListing } from "../../../src/backup/layout/archive-format.ts";
+import { readStored } from "../../../src/backup/reading/backup-file.ts";
+import { parseBackupName } from "../../../src/backup/targets/target.ts";
 import { decodeType } from "../../../src/core/kv/commands/command.ts";
 import type { SimLocation } from "./backup-location.ts";
 

@@ -5,9 +5,9 @@
  * restorable in bounded time. Then the cluster is lost several times: see archive-disasters.ts.
  * A separate run checks that bursts leave no gap while the location works.
  */
-import { surveyMsOf } from "../../../src/backup/archive-steps.ts";
-import { listTimelines } from "../../../src/backup/timelines.ts";
-import { replay } from "../../../src/backup/replay-line.ts";
+import { surveyMsOf } from "../../../src/backup/writing/archive-steps.ts";
+import { listTimelines } from "../../../src/backup/layout/timelines.ts";
+import { replay } from "../../../src/backup/reading/replay-line.ts";
 import { assert } from "../../../src/lib/assert.ts";
 import { OperatorError } from "../../../src/lib/operator-error.ts";
 import { ArchiveCluster } from "./archive-cluster.ts";

@@ -1,7 +1,7 @@
 /** A simulated `--backup-to` location, which fails, loses files and lists them late. */
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
-import { type BackupTarget, parseBackupName } from "../../../src/backup/target.ts";
+import { type BackupTarget, parseBackupName } from "../../../src/backup/targets/target.ts";
 import type { Clock } from "../../../src/lib/clock.ts";
 import type { Prng } from "../../support/prng.ts";
 import type { EventQueue } from "./events.ts";

@@ -3,7 +3,7 @@
  * the others receive a copy.
  */
 import { createHash, randomBytes } from "node:crypto";
-import { ETCD_POSITION } from "../../../backup/backup-content.ts";
+import { ETCD_POSITION } from "../../../backup/reading/backup-content.ts";
 import { clusterIdFromEtcdId } from "../../../service/cluster/member-ids.nodejs.ts";
 import { SEGMENT_BYTES_MAX } from "../../config/sizing.ts";
 import { replay } from "../../../etcd/replay/replay.ts";

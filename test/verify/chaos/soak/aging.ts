@@ -7,8 +7,8 @@ import {
   fingerprintOf,
   labelName,
   sealName,
-} from "../../../../src/backup/archive-format.ts";
-import { backupName } from "../../../../src/backup/target.ts";
+} from "../../../../src/backup/layout/archive-format.ts";
+import { backupName } from "../../../../src/backup/targets/target.ts";
 import type { NodeIdentity } from "../../../../src/core/driver/identity.ts";
 import type { KvStore } from "../../../../src/core/kv/store.ts";
 import { snapshotBytes } from "../../../../src/core/storage/snapshot-format.ts";

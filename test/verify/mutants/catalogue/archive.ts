@@ -31,7 +31,7 @@ export const archive: readonly Mutation[] = [
     breaks: "A replay does not read the clocks that were logged after its backup.",
     edits: [
       {
-        file: "src/backup/archive-clocks.ts",
+        file: "src/backup/reading/archive-clocks.ts",
         from: "if (clock !== null) clocks.push(clock);",
         to: "",
       },
@@ -42,7 +42,11 @@ export const archive: readonly Mutation[] = [
     id: "A1-replay-overshoots",
     breaks: "A replay includes the write at the requested time.",
     edits: [
-      { file: "src/backup/replay.ts", from: "|| time >= range.to;", to: "|| time > range.to;" },
+      {
+        file: "src/backup/reading/replay.ts",
+        from: "|| time >= range.to;",
+        to: "|| time > range.to;",
+      },
     ],
     tests: ["test/backup/replay.slow.test.ts"],
   },
@@ -51,7 +55,7 @@ export const archive: readonly Mutation[] = [
     breaks: "Backups are ordered by their dates.",
     edits: [
       {
-        file: "src/backup/backup-order.ts",
+        file: "src/backup/layout/backup-order.ts",
         from: "comparePoints(one, other) || one.at - other.at",
         to: "one.at - other.at",
       },
@@ -63,7 +67,7 @@ export const archive: readonly Mutation[] = [
     breaks: "A named backup leads to another cluster with the same id.",
     edits: [
       {
-        file: "src/backup/replay.ts",
+        file: "src/backup/reading/replay.ts",
         from: "return this.#foreign.has(generation);",
         to: "return false;",
       },
@@ -75,7 +79,7 @@ export const archive: readonly Mutation[] = [
     breaks: "A node continues the archive of a different log.",
     edits: [
       {
-        file: "src/backup/archive-writer.ts",
+        file: "src/backup/writing/archive-writer.ts",
         from: "return isForeign;",
         to: "return false;",
       },
@@ -87,7 +91,7 @@ export const archive: readonly Mutation[] = [
     breaks: "A replay jumps over a missing part.",
     edits: [
       {
-        file: "src/backup/log-replay.ts",
+        file: "src/backup/reading/log-replay.ts",
         from: "part.first > state.meta.index + 1 || part.index",
         to: "part.index",
       },
@@ -99,7 +103,7 @@ export const archive: readonly Mutation[] = [
     breaks: "A replay that ends at a gap reports success.",
     edits: [
       {
-        file: "src/backup/replay.ts",
+        file: "src/backup/reading/replay.ts",
         from: "state.problem?.message ?? this.#describeGap(state, here)",
         to: "state.problem?.message ?? null",
       },
@@ -109,7 +113,13 @@ export const archive: readonly Mutation[] = [
   {
     id: "A3-digest-is-ignored",
     breaks: "A replay does not compare its digest with that of each part.",
-    edits: [{ file: "src/backup/log-replay.ts", from: "store.digest === read.digest", to: "true" }],
+    edits: [
+      {
+        file: "src/backup/reading/log-replay.ts",
+        from: "store.digest === read.digest",
+        to: "true",
+      },
+    ],
     tests: ["test/backup/replay.slow.test.ts"],
   },
   {
@@ -117,7 +127,7 @@ export const archive: readonly Mutation[] = [
     breaks: "A node does not notice a missing part.",
     edits: [
       {
-        file: "src/backup/archive-survey.ts",
+        file: "src/backup/layout/archive-survey.ts",
         from: "isWholePart && part.first <= reached + 1",
         to: "isWholePart",
       },
@@ -129,7 +139,7 @@ export const archive: readonly Mutation[] = [
     breaks: "A node does not compare a backup with its seal.",
     edits: [
       {
-        file: "src/backup/archive-survey.ts",
+        file: "src/backup/layout/archive-survey.ts",
         from: "own.some((seal) => seal.bytes === bytes)",
         to: "true",
       },
@@ -141,7 +151,7 @@ export const archive: readonly Mutation[] = [
     breaks: "A node appends parts for other recipients than those of the backup.",
     edits: [
       {
-        file: "src/backup/archive-steps.ts",
+        file: "src/backup/writing/archive-steps.ts",
         from: ' && (!survey.hasOtherRecipients || task === "backUp")',
         to: "",
       },
@@ -153,7 +163,7 @@ export const archive: readonly Mutation[] = [
     breaks: "A diverged member causes no full backup.",
     edits: [
       {
-        file: "src/backup/archive-steps.ts",
+        file: "src/backup/writing/archive-steps.ts",
         from: '  if (situation.hasDivergence) return "divergence";\n',
         to: "",
       },
@@ -165,7 +175,7 @@ export const archive: readonly Mutation[] = [
     breaks: "Pruning removes the part that continues the oldest backup.",
     edits: [
       {
-        file: "src/backup/archive-pruning.ts",
+        file: "src/backup/writing/archive-pruning.ts",
         from: "if (comparePoints(part, kept) > 0) break;",
         to: "if (part.first > kept.index) break;",
       },

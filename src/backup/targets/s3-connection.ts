@@ -1,0 +1,74 @@
+/** The connection settings that AWS's own tools read: a private CA, a proxy, and the endpoint. */
+import { readFile } from "node:fs/promises";
+import http from "node:http";
+import https from "node:https";
+import type { LookupFunction, Socket } from "node:net";
+import { getProfileName, parseKnownFiles } from "@smithy/core/config";
+import { decodePem } from "../../lib/pem.nodejs.ts";
+import { endpointOf } from "./s3-settings.ts";
+
+export interface S3Connection {
+  readonly requestHandler: {
+    readonly socketTimeout: number;
+    readonly httpAgent: http.Agent;
+    readonly httpsAgent: https.Agent;
+  };
+  /** The server that the profile names, or null. */
+  readonly profileEndpoint: string | null;
+  /** Whether the bucket is part of the host name, also with a custom endpoint. */
+  readonly isVirtualHosted: boolean;
+}
+
+/** Rejects if the CA bundle cannot be read, or the profile's endpoint is invalid. */
+export async function s3ConnectionOf(
+  idleTimeoutMs: number,
+  lookup?: LookupFunction,
+): Promise<S3Connection> {
+  const { env } = process;
+  const sections = await parseKnownFiles({ ignoreCache: true });
+  const profile = sections[getProfileName({})] ?? {};
+  const services = sections[`services.${profile["services"]}`] ?? {};
+  const endpoint = services["s3.endpoint_url"] || profile["endpoint_url"];
+  const ignore =
+    env["AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"] || profile["ignore_configured_endpoint_urls"];
+  const bundle = env["AWS_CA_BUNDLE"] || profile["ca_bundle"];
+  // A node calls this for each operation, so the read must not block Raft's thread.
+  const ca = bundle && decodePem(await readFile(bundle), bundle, "certificate");
+  const options = { proxyEnv: proxyVariables(env), lookup, ...(ca && { ca }) };
+  return {
+    requestHandler: {
+      socketTimeout: idleTimeoutMs,
+      httpAgent: withTimeout(new http.Agent(options), idleTimeoutMs),
+      httpsAgent: withTimeout(new https.Agent(options), idleTimeoutMs),
+    },
+    profileEndpoint:
+      endpoint && ignore?.toLowerCase() !== "true" ? endpointOf(endpoint, "the AWS profile") : null,
+    isVirtualHosted:
+      profile["s3.addressing_style"] === "virtual" || env["AWS_S3_FORCE_PATH_STYLE"] === "false",
+  };
+}
+
+/** Unlike Node.js, AWS's tools take a proxy without a scheme, and exempt a name's subdomains. */
+function proxyVariables(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const read = (name: string): string => env[name] || env[name.toUpperCase()] || "";
+  const urlOf = (proxy: string): string =>
+    proxy === "" || proxy.includes("://") ? proxy : `http://${proxy.replace(/^\/\//, "")}`;
+  return {
+    http_proxy: urlOf(read("http_proxy")),
+    https_proxy: urlOf(read("https_proxy")),
+    no_proxy: read("no_proxy").replace(/\.?([^\s,]+)/g, "$1,*.$1"),
+  };
+}
+
+/** Sets a socket timeout, because the SDK's timeouts do not cover the response body. */
+function withTimeout<Agent extends http.Agent>(agent: Agent, idleTimeoutMs: number): Agent {
+  const connect = agent.createConnection.bind(agent);
+  agent.createConnection = (...args) => {
+    const socket = connect(...args) as Socket;
+    return socket.setTimeout(idleTimeoutMs, () => {
+      const error = new Error(`the server did not respond for ${idleTimeoutMs / 1_000} s`);
+      socket.destroy(Object.assign(error, { code: "ETIMEDOUT" }));
+    });
+  };
+  return agent;
+}
