@@ -56,8 +56,8 @@ export const NEEDS = {
   first: "the log archive needs one to begin with",
   recipients: "the newest one is not encrypted to the current --backup-recipient",
   divergence: "a member whose state has diverged may have written the newest files",
-  backlog: "the log archive may not catch up before this node stops",
-  behind: "the log archive is far behind",
+  stop: "the log archive may not catch up before this node stops",
+  backlog: "the log archive is far behind",
   regular: "it is due",
   size: "the log archive has grown large",
 } as const;
@@ -143,13 +143,13 @@ export function needOf(situation: Situation): Need | null {
   if (survey.hasOtherRecipients && (situation.rank === 0 || isTurnToAppend(situation)))
     return "recipients";
   const isFarBehind = situation.queue.bytes > Math.max(settings.queueBytesMax, base?.bytes ?? 0);
-  if (isFarBehind && situation.isStopping && !situation.hasFinalBackup) return "backlog";
+  if (isFarBehind && situation.isStopping && !situation.hasFinalBackup) return "stop";
   if (backupAgeMs === null || backupAgeMs >= settings.backupMs) return "regular";
   const logBytes = (end?.offset ?? 0) - (base?.label?.offset ?? 0);
   const bytesMax = Math.max(settings.replayBytes ?? REPLAY_BYTES, 2 * (base?.bytes ?? 0));
   if (!hasArchive) return null;
   if (logBytes > bytesMax) return "size";
-  return !situation.isStopping && isBackupFaster(situation) ? "behind" : null;
+  return !situation.isStopping && isBackupFaster(situation) ? "backlog" : null;
 }
 
 /** Whether a full backup would protect the newest writes much sooner than the archive. */

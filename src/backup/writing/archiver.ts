@@ -324,7 +324,7 @@ export class Archiver implements BackupHealth {
     if (!isSame) this.#need = need && { need, end, since: clock.now() };
     if (need === null && task === null) this.#backoff = { delayMs: 0, until: 0 };
     const neededMs = clock.now() - (this.#need?.since ?? clock.now());
-    const isLeftToOthers = need !== null && !["gap", "divergence", "behind"].includes(need);
+    const isLeftToOthers = need !== null && !["gap", "divergence", "backlog"].includes(need);
     const isNeglected = isLeftToOthers && neededMs >= patienceMs(situation, need);
     const isAlone = isNeglected && situation.rank !== 0 && !found.isBackupPending && task === null;
     const other = `the newest backup in ${target.text} may be for another --backup-recipient`;
@@ -350,7 +350,7 @@ export class Archiver implements BackupHealth {
     const isUnchanged =
       before?.backupNames === tail.backupNames &&
       clock.now() - before.surveyedAt < surveyMsOf(settings) &&
-      (this.#need === null || this.#need.need === "behind");
+      (this.#need === null || this.#need.need === "backlog");
     // A stopping node has no time for a survey, unless it cannot append without one.
     const isHurried = this.#isStopping && before?.survey.hasOtherRecipients === false;
     const isCurrent =
@@ -431,7 +431,7 @@ export class Archiver implements BackupHealth {
       this.#coveredDivergences = divergences;
       // Pruning trusts dates. The many backups of a backlog must not multiply that risk.
       const unprunedMs = clock.now() - (this.#prunedAt ?? this.#startedAt);
-      this.#isPruneDue = need !== "behind" || unprunedMs >= settings.backupMs;
+      this.#isPruneDue = need !== "backlog" || unprunedMs >= settings.backupMs;
       log.info(`backup to ${target.text}: ${name} has ${bytes} bytes`);
     } catch (error) {
       if (!this.#isFailure(error)) return;
