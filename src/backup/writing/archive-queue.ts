@@ -14,7 +14,7 @@ import {
 import type { Disk } from "../../core/storage/disk.ts";
 import { type LogRead, LogReader } from "../../core/storage/log-reader.ts";
 import type { Wal } from "../../core/storage/wal.ts";
-import { must } from "../../lib/assert.ts";
+import { assert, must } from "../../lib/assert.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type EntryId, NO_DIGEST, type Point } from "../layout/archive-format.ts";
 import { type BackupSettings, firstPartBytesOf, partBytesOf } from "./archive-steps.ts";
@@ -125,6 +125,18 @@ export class ArchiveQueue {
     if (index >= this.lastIndex) return 0;
     const next = this.at(index + 1);
     return next === null ? this.ageMs : this.#age.of(next);
+  }
+
+  /** States the order of the queue's positions, and throws if it is broken. */
+  validate(): void {
+    const [released, base, last] = [this.#released, this.#cacheBase, this.#last];
+    assert(this.droppedIndex <= base.index, "a cached entry counts as dropped");
+    assert(released.index <= base.index, "an archived entry is cached");
+    assert(base.index + this.#cache.length === last.index, "the cache does not end with the queue");
+    assert(last.index <= this.#deps.source.core.log.applied, "a queued entry is not applied");
+    const indexes = [...this.#checkpoints.map(({ index }) => index), last.index + 1];
+    const isAscending = indexes.every((index, at) => index > (indexes[at - 1] ?? -1));
+    assert(isAscending, "the checkpoints are out of order, or after the last entry");
   }
 
   /** Takes the entries that were applied since the last call. Returns whether a tick is due. */

@@ -140,6 +140,11 @@ export class Archiver implements BackupHealth {
     return this.continuesFrom === null ? null : this.#lag.archivedIndex;
   }
 
+  /** For the simulation. See `ArchiveQueue.validate`. */
+  validate(): void {
+    this.#queue.validate();
+  }
+
   get #unreadableMs(): number {
     const { clock, settings } = this.#deps;
     const ms = clock.now() - (this.#unansweredSince ?? Number.POSITIVE_INFINITY);

@@ -125,7 +125,10 @@ export class ArchiveCluster {
     const tickNow = () => {
       if (isTicking) return;
       isTicking = true;
-      void archiver.tick().then(() => (isTicking = false));
+      void archiver.tick().then(() => {
+        isTicking = false;
+        archiver.validate();
+      });
     };
     const log = (line: string) => this.trace(`${node.id}: ${line}`);
     const running = () => this.nodes.filter(({ isUp }) => isUp).map(({ id }) => id);
