@@ -1,6 +1,4 @@
 /** Finds out from the names and sizes of a location's files what can be restored from it. */
-import { must } from "../../lib/assert.ts";
-import type { Clock } from "../../lib/clock.ts";
 import {
   AFTER_PARTS,
   archiveFolder,
@@ -72,38 +70,6 @@ export interface Tail {
   /** The name of the newest label, or else of the folder. Other locations have other labels. */
   readonly lastLabel: string;
   readonly hasOrigin: boolean;
-}
-
-/** What a node last saw of the location. */
-export interface View extends Tail {
-  readonly survey: Survey;
-  readonly surveyedAt: number;
-  /** When each backup was made, on the monotonic clock. */
-  readonly madeAt: ReadonlyMap<string, number>;
-  /** The offset at which the archive ended when this node first saw the base. */
-  readonly offsetAtBase: number;
-}
-
-export async function viewOf(
-  place: ArchivePlace,
-  { tail, before }: { readonly tail: Tail; readonly before: View | null },
-  { clock, wallClock }: { readonly clock: Clock; readonly wallClock: () => number },
-): Promise<View> {
-  const surveyedAt = clock.now();
-  const found = await survey(place, before?.survey.damage);
-  // A date can only tell an age since the last survey, as it may come from a wrong clock.
-  const earliest = before?.surveyedAt ?? Number.NEGATIVE_INFINITY;
-  const dated = (at: number) => Math.max(earliest, clock.now() - Math.max(0, wallClock() - at));
-  const madeAt = new Map(
-    found.backups.map(({ name, at }) => [name, before?.madeAt.get(name) ?? dated(at)]),
-  );
-  const hasSameBase = before !== null && before.survey.base?.name === found.base?.name;
-  const offsetAtBase = hasSameBase ? before.offsetAtBase : (tail.end?.offset ?? 0);
-  return { ...tail, survey: found, surveyedAt, madeAt, offsetAtBase };
-}
-
-export function backupAgeMs({ madeAt }: View, { name }: StoredBackup, clock: Clock): number {
-  return clock.now() - must(madeAt.get(name), "a backup without an age");
 }
 
 /** Lists only the files from the `known` end on, unless that end has vanished. */

@@ -5,16 +5,14 @@
 import { comparePoints } from "../layout/archive-format.ts";
 import type { ArchiveQueue } from "./archive-queue.ts";
 import { hasBase, tickMsOf } from "./archive-steps.ts";
-import { backupAgeMs, type View } from "../layout/archive-survey.ts";
 import type { ArchiveWriter } from "./archive-writer.ts";
 import type { ArchiverDeps } from "./archiver-deps.ts";
+import { backupAgeMs, type LocationView, type View } from "./location-view.ts";
 
 interface Archive {
   readonly queue: ArchiveQueue;
   readonly writer: Pick<ArchiveWriter, "lacks">;
-  view(): View | null;
-  /** For how long listings have failed or hung. The files may be gone, even if nobody writes. */
-  unreadableMs(): number;
+  readonly location: Pick<LocationView, "current" | "unreadableMs">;
 }
 
 export class ArchiveLag {
@@ -46,9 +44,9 @@ export class ArchiveLag {
 
   get restorableAgeMs(): number | null {
     const { clock, wallClock } = this.#deps;
-    const view = this.#archive.view();
+    const view = this.#archive.location.current;
     if (view === null || view.survey.base === null || view.survey.hasOtherRecipients) return null;
-    const ageMs = Math.max(this.#waitingMs, this.#archive.unreadableMs());
+    const ageMs = Math.max(this.#waitingMs, this.#archive.location.unreadableMs);
     if (this.#isUnbroken(view)) return ageMs;
     // A backup ahead of the backlog does not restore the writes before it.
     const { end, survey } = view;
@@ -62,7 +60,7 @@ export class ArchiveLag {
 
   /** A peer's index is passed on, so that it outlasts a rolling restart. */
   get archivedIndex(): number | null {
-    const view = this.#archive.view();
+    const view = this.#archive.location.current;
     if (view === null || this.#isEndUnknown) return this.#peerIndex;
     const isRestorable = this.#isUnbroken(view) && !view.survey.hasOtherRecipients;
     const isOwn = view.gap === null && !this.#archive.writer.lacks(view.end);
@@ -79,7 +77,7 @@ export class ArchiveLag {
   /** An end that this node has not applied yet may be from another log. */
   get #isEndUnknown(): boolean {
     const { queue } = this.#archive;
-    const view = this.#archive.view();
+    const view = this.#archive.location.current;
     return view === null || (!queue.hasReleased && (view.end?.index ?? 0) > queue.lastIndex);
   }
 

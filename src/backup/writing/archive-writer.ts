@@ -8,13 +8,15 @@ import {
   encodePart,
   fingerprintOf,
   labelName,
+  type Origin,
   type Point,
   partName,
   startName,
 } from "../layout/archive-format.ts";
 import { type ArchiveQueue, type LogSource, memoryBetween } from "./archive-queue.ts";
 import { type BackupSettings, partBytesOf } from "./archive-steps.ts";
-import type { ArchivePlace, Gap, Tail } from "../layout/archive-survey.ts";
+import { type ArchivePlace, type Gap, type Tail, timelinesAt } from "../layout/archive-survey.ts";
+import { originMarksOf } from "../layout/timelines.ts";
 import type { UploadClaims } from "./upload-claims.ts";
 
 interface WriterDeps {
@@ -125,6 +127,12 @@ export class ArchiveWriter {
       end?.generation === generation - 1 &&
       (end.index > index || end.generation === this.#foreignGeneration);
     return [startName({ generation, isFork }), labelName({ ...label, generation, offset: 0 })];
+  }
+
+  /** Records which timeline a restored cluster continues. */
+  async writeOrigin(place: ArchivePlace, origin: Origin): Promise<void> {
+    const others = (await timelinesAt(place)).filter(({ cluster }) => cluster !== place.cluster);
+    for (const mark of originMarksOf(origin, others)) await this.write(place, mark);
   }
 
   write(

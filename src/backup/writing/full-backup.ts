@@ -2,16 +2,17 @@
 import { internalCall } from "../../net/request/call.ts";
 import { sealName } from "../layout/archive-format.ts";
 import type { ArchiveQueue } from "./archive-queue.ts";
-import type { ArchivePlace, View } from "../layout/archive-survey.ts";
+import type { ArchivePlace } from "../layout/archive-survey.ts";
 import type { ArchiveWriter } from "./archive-writer.ts";
 import type { ArchiverDeps } from "./archiver-deps.ts";
 import { unusedSecond, uploadBackup } from "./backup-upload.ts";
 import { backupName, type StoredBackup } from "../targets/target.ts";
+import type { View } from "./location-view.ts";
 
 /** The timeout for the read barrier. It need not outlast an election, as a failure is retried. */
 const BEGIN_TIMEOUT_MS = 30_000;
 
-interface BackupJob {
+export interface BackupJob {
   readonly place: ArchivePlace;
   readonly queue: ArchiveQueue;
   readonly writer: ArchiveWriter;
