@@ -66,3 +66,13 @@ test.each([
   age.countFrom(WAITING);
   expect(age.ms).toBeCloseTo(10_000, -1);
 });
+
+test("entries that a node applies late do not make earlier ones look younger", () => {
+  const { clock, age } = backlog({});
+  age.countFrom(WAITING);
+  age.noteApplied({ index: 5, term: 1, time: 10_000 });
+  clock.ms = 15_000;
+  for (const index of [6, 7]) age.noteApplied({ index, term: 1, time: 10_000 + index });
+  age.countFrom(BEFORE_OUTAGE);
+  expect(age.ms).toBe(14_000);
+});

@@ -9,6 +9,8 @@ import type { EntryId } from "../layout/archive-format.ts";
 
 /** The logged clocks cover earlier terms. */
 const TERMS_MAX = 16;
+/** An entry counts as late if it is applied with this much more delay than an earlier one. */
+const LATE_MS = 50;
 /** The time of a commit that a clock cannot tell. Any other estimate is earlier. */
 const UNKNOWN = Number.POSITIVE_INFINITY;
 
@@ -27,7 +29,7 @@ interface Dated {
 export class BacklogAge {
   readonly #deps: AgeDeps;
   #first: Dated | null = null;
-  /** The last applied entry of each recent term. */
+  /** The last applied entry of each recent term, and an earlier one if the last was late. */
   #termEnds: Dated[] = [];
   /** The entries up to this one may be from before the start. */
   #inheritedIndex = 0;
@@ -67,9 +69,16 @@ export class BacklogAge {
   }
 
   noteApplied(entry: EntryId): void {
-    if (this.#termEnds.at(-1)?.entry.term === entry.term) this.#termEnds.pop();
-    this.#termEnds.push({ entry, at: this.#deps.clock.now() });
-    if (this.#termEnds.length > TERMS_MAX) this.#termEnds.shift();
+    const now = this.#deps.clock.now();
+    const ends = this.#termEnds;
+    const ownTerm = ends.splice(ends.findLastIndex((end) => end.entry.term !== entry.term) + 1);
+    // A node that catches up applies entries late, which would make older ones look younger.
+    const timely = ownTerm.find(({ entry: { index, time }, at }) => {
+      return index >= (this.first?.index ?? Infinity) && now - at > entry.time - time + LATE_MS;
+    });
+    if (timely !== undefined) ends.push(timely);
+    ends.push({ entry, at: now });
+    ends.splice(0, ends.length - TERMS_MAX);
   }
 
   /** Sets the oldest waiting entry, or an earlier one if that is unknown. Null means none. */
