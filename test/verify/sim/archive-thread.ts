@@ -2,6 +2,7 @@
 import { parentPort, workerData } from "node:worker_threads";
 import { BacklogRun } from "./archive-backlog.ts";
 import type { ArchiveCluster } from "./archive-cluster.ts";
+import { LinksRun } from "./archive-links.ts";
 import { type ArchiveResult, ArchiveRun } from "./archive-run.ts";
 
 export interface SeedReport {
@@ -20,6 +21,8 @@ async function runSeed(seed: number): Promise<SeedReport> {
   await bursts.runBursts().catch(noteFailureOf(bursts));
   const backlog = new BacklogRun(String(seed));
   await backlog.run().catch(noteFailureOf(backlog));
+  const links = new LinksRun(String(seed));
+  await links.run().catch(noteFailureOf(links));
   const faults = new ArchiveRun(String(seed));
   const counts = await faults.run().catch(noteFailureOf(faults));
   return { seed, counts, failures };

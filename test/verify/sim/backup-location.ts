@@ -16,6 +16,8 @@ export type TargetFault =
 
 /** Concurrent uploads take turns on the link, in packets of this size. */
 const PACKET_BYTES = 1_000;
+/** A running upload follows a change of its node's bandwidth within this time. */
+const LINK_STEP_MS = 50;
 
 interface File {
   readonly bytes: Buffer;
@@ -33,6 +35,8 @@ export class SimLocation {
   readonly faults = new Map<string, TargetFault>();
   /** The bandwidth for uploads, which all nodes share. */
   bytesPerMs = Number.POSITIVE_INFINITY;
+  /** The bandwidth of each node's own link, in bytes per ms. At 0, its uploads hang. */
+  readonly links = new Map<string, number>();
   /** What the nodes have sent, whether or not it was stored. */
   uploadedBytes = 0;
   #linkFreeAt = 0;
@@ -76,6 +80,7 @@ export class SimLocation {
     return this.#target(id, async (uploaded = "", bytes = 0) => {
       const fault = bytes > 0 ? this.faults.get(id) : undefined;
       if (fault === "stuck") await new Promise(() => {});
+      if (fault !== "down" && this.links.has(id)) await this.#crossOwnLink(id, bytes, clock);
       if (fault !== "down") await this.#transfer(bytes, clock);
       if (fault === "full") throw new Error("the target is full");
       const cloggedMs = uploaded.endsWith(".backup")
@@ -93,6 +98,15 @@ export class SimLocation {
   /** The target of a restore, which responds at once. */
   get reader(): BackupTarget {
     return this.#target("", async () => {});
+  }
+
+  async #crossOwnLink(id: string, bytes: number, clock: Clock): Promise<void> {
+    for (let left = bytes; left > 0; ) {
+      const bytesPerMs = this.links.get(id) ?? Number.POSITIVE_INFINITY;
+      const ms = Math.max(1, Math.min(LINK_STEP_MS, Math.ceil(left / bytesPerMs)));
+      await new Promise<void>((resolve) => clock.after(ms, resolve));
+      left -= ms * bytesPerMs;
+    }
   }
 
   async #transfer(bytes: number, clock: Clock): Promise<void> {
