@@ -84,3 +84,20 @@ test("parts begin small, and reach their full size even if every request is slow
     await first.upload(first.partBytes, () => pass(5));
   }
 });
+
+test("a small slow upload does not multiply the claim for a large part that hangs", async () => {
+  const { first, second, pass } = start();
+  await first.acquire(TAIL, 1);
+  await first.upload(10, () => pass(2));
+  void first.upload(1_000, () => new Promise(() => {}));
+  await pass(30);
+  expect(await second.acquire(TAIL, 1)).toBe(true);
+});
+
+test("a faster member takes over, and the slower one yields after its part", async () => {
+  const { first, second } = start();
+  await first.acquire(TAIL, 1);
+  expect(await second.acquire(TAIL, 1, true)).toBe(true);
+  expect(await second.acquire(TAIL, 1)).toBe(true);
+  expect(await first.acquire(TAIL, 1)).toBe(false);
+});

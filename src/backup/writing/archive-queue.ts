@@ -313,6 +313,17 @@ function checkpointOf(entry: EntryId, offset: number, revision: number): Checkpo
   return { index: entry.index, term: entry.term, time: entry.time, offset, revision };
 }
 
+/** The first entries that fit in `bytesMax`, or that fill half of it. A cut part has no digest. */
+export function startOf(part: PartContent, bytesMax: number): PartContent {
+  let bytes = 0;
+  const count = part.entries.findIndex((entry) => {
+    const isHalfFull = bytes > bytesMax / 2;
+    bytes += entry.bytes.length + ENTRY_OVERHEAD_BYTES;
+    return isHalfFull && bytes > bytesMax;
+  });
+  return count < 0 ? part : { entries: part.entries.slice(0, count), digest: NO_DIGEST };
+}
+
 type Extent = Pick<Point, "index" | "offset">;
 
 export function memoryBetween(from: Extent, to: Extent): number {

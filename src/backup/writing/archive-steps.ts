@@ -15,6 +15,8 @@ const SURVEY_MS = 60_000;
 const PART_BYTES = 16 * MIB;
 /** The size of a part while the speed of the link is unknown. */
 const FIRST_PART_BYTES = MIB;
+/** On a fast link, parts grow until each takes this many intervals, to save round trips. */
+export const PART_INTERVALS = 2;
 /** A full backup is due after this much log, or twice its own size, to keep replays short. */
 const REPLAY_BYTES = 512 * MIB;
 /** How many ticks a node waits for each node ranked before it to begin a backup, and to end it. */
@@ -203,8 +205,8 @@ function isTurnToAppend({ settings, queue, rank, voters, peersIdleMs }: Situatio
     return queue.ageMs >= partMs - tickMsOf(settings) || queue.bytes >= partBytesOf(settings);
   // Without a leader, the last entries matter most, so any node may write them.
   const waitMs = (rank ?? voters) * partMs;
-  if (queue.bytes <= queueBytesMax / 2) return queue.ageMs > waitMs + partMs;
-  return peersIdleMs > waitMs * BURST_PATIENCE_SHARE;
+  if (queue.ageMs > waitMs + partMs) return true;
+  return queue.bytes > queueBytesMax / 2 && peersIdleMs > waitMs * BURST_PATIENCE_SHARE;
 }
 
 export function partBytesOf({ queueBytesMax }: BackupSettings): number {

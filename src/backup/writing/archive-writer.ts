@@ -1,6 +1,7 @@
 /** Writes the files of a log archive, and checks that they continue it with this node's log. */
 import { Readable } from "node:stream";
 import { must } from "../../lib/assert.ts";
+import type { Clock } from "../../lib/clock.ts";
 import type { Backup } from "../../service/backups.ts";
 import {
   archiveFolder,
@@ -9,26 +10,45 @@ import {
   fingerprintOf,
   labelName,
   type Origin,
+  type Part,
   type Point,
   partName,
   startName,
 } from "../layout/archive-format.ts";
-import { type ArchiveQueue, type LogSource, memoryBetween } from "./archive-queue.ts";
+import {
+  type ArchiveQueue,
+  type LogSource,
+  memoryBetween,
+  type PartContent,
+  startOf,
+} from "./archive-queue.ts";
 import { type BackupSettings, partBytesOf } from "./archive-steps.ts";
 import { type ArchivePlace, type Gap, type Tail, timelinesAt } from "../layout/archive-survey.ts";
 import { originMarksOf } from "../layout/timelines.ts";
 import type { UploadClaims } from "./upload-claims.ts";
+import { UploadTrials } from "./upload-trials.ts";
 
 interface WriterDeps {
   readonly source: Pick<LogSource, "store">;
   readonly settings: BackupSettings;
+  readonly clock: Clock;
   readonly signal: AbortSignal;
 }
 
 interface AppendContext {
   readonly tail: Tail;
+  /** See `View.listingMs`. */
+  readonly listingMs: number;
   /** A stopping node waits for no peer, and has time for only a few round trips. */
   readonly isStopping: boolean;
+}
+
+type NewPart = Omit<Part, "name">;
+
+interface PartUpload {
+  readonly after: Point;
+  readonly part: NewPart;
+  readonly content: PartContent;
 }
 
 interface BackupStart {
@@ -41,47 +61,70 @@ interface BackupStart {
 export class ArchiveWriter {
   readonly #queue: ArchiveQueue;
   readonly #claims: UploadClaims;
+  readonly #trials: UploadTrials;
   readonly #deps: WriterDeps;
   /** The last generation that differed from this node's log. The queue may drop the evidence. */
   #foreignGeneration: number | null = null;
 
   constructor(queue: ArchiveQueue, claims: UploadClaims, deps: WriterDeps) {
     this.#claims = claims;
+    this.#trials = new UploadTrials(queue, deps);
     this.#queue = queue;
     this.#deps = deps;
   }
 
   /**
    * Archives a part after `after`, unless its entries are lost. Resolves to the new end, or to null
-   * if a peer is uploading.
+   * if a peer is uploading and no trial is due.
    */
-  async append(
-    place: ArchivePlace,
-    after: Point,
-    { tail, isStopping }: AppendContext,
-  ): Promise<Point | null> {
-    const claims = this.#claims;
-    if (!isStopping && !(await claims.acquire(tail, after.generation))) return null;
-    // The entries may have been released or dropped while the peers were asked.
-    if (this.lacks(after)) return after;
+  async append(place: ArchivePlace, after: Point, context: AppendContext): Promise<Point | null> {
+    const [claims, trials] = [this.#claims, this.#trials];
+    const { tail, isStopping } = context;
+    if (!isStopping && !(await claims.acquire(tail, after.generation, trials.isFaster(after)))) {
+      trials.noteRefusal(after);
+      const trialBytes = trials.dueBytes(after, context.listingMs);
+      return trialBytes === null ? null : this.#appendTrial(place, after, trialBytes);
+    }
+    trials.endWait();
     const { settings } = this.#deps;
     const hurriedBytes = claims.hasFailed ? partBytesOf(settings) : settings.queueBytesMax;
-    const bytesMax = isStopping ? hurriedBytes : claims.partBytes;
-    const content = await this.#queue.partAfter(after.index, bytesMax);
+    const content = await this.#contentAfter(after, isStopping ? hurriedBytes : claims.partBytes);
     if (content === null) return after;
-    const { entries, digest } = content;
+    const part = this.#partOf(after, content);
+    await this.#upload(place, { after, part, content });
+    return part;
+  }
+
+  async #appendTrial(place: ArchivePlace, after: Point, bytesMax: number): Promise<Point> {
+    const whole = await this.#contentAfter(after, bytesMax);
+    if (whole === null) return after;
+    const content = startOf(whole, bytesMax);
+    const part = this.#partOf(after, content);
+    await this.#trials.run(after, part, () => this.#upload(place, { after, part, content }));
+    await this.#queue.find(part.index);
+    return part;
+  }
+
+  async #contentAfter(after: Point, bytesMax: number): Promise<PartContent | null> {
+    // The entries may have been released or dropped while the peers were asked.
+    return this.lacks(after) ? null : this.#queue.partAfter(after.index, bytesMax);
+  }
+
+  #partOf(after: Point, { entries }: PartContent): NewPart {
     const last = must(entries.at(-1), "nothing to archive");
-    const part = {
+    return {
       generation: after.generation,
       first: after.index + 1,
       index: last.index,
       offset: entries.reduce((sum, { bytes }) => sum + bytes.length, after.offset),
       fingerprint: this.#fingerprint(last),
     };
-    await claims.upload(memoryBetween(after, part), () =>
-      this.write(place, partName(part), encodePart(entries, digest)),
+  }
+
+  #upload(place: ArchivePlace, { after, part, content }: PartUpload): Promise<void> {
+    return this.#claims.upload(memoryBetween(after, part), () =>
+      this.write(place, partName(part), encodePart(content.entries, content.digest)),
     );
-    return part;
   }
 
   /**

@@ -162,9 +162,10 @@ export class Archiver implements BackupHealth {
     const { source, clock } = this.#deps;
     const listedAt = clock.now();
     const tail = await findTail(place, before?.gap?.after ?? before?.end ?? null);
+    const listingMs = clock.now() - listedAt;
     const origin = tail.hasOrigin ? null : source.origin();
     if (origin !== null) await this.#writer.writeOrigin(place, origin);
-    const context = { tail, isStopping: this.#flush.isStopping };
+    const context = { tail, listingMs, isStopping: this.#flush.isStopping };
     const gap = tail.gap && (await this.#writer.fillGap(place, tail.gap, context));
     const surveyed = await this.#location.surveyIfDue(place, tail, {
       isBackupAwaited: this.#need !== null && this.#need.need !== "backlog",
@@ -172,7 +173,7 @@ export class Archiver implements BackupHealth {
     });
     if (tail.end !== null) await this.#queue.find(tail.end.index);
     const isGapFinal = await this.#askAboutGap(tail);
-    return { ...surveyed, ...tail, gap, listedAt, isGapFinal };
+    return { ...surveyed, ...tail, gap, listedAt, listingMs, isGapFinal };
   }
 
   /** Resolves to whether the gap is final. Restarts the wait for a backup if a peer is closing it. */
@@ -258,13 +259,17 @@ export class Archiver implements BackupHealth {
 
   /** Resolves to whether it has appended, and the next part is due. */
   async #append(place: ArchivePlace, after: Point): Promise<boolean> {
-    const context = { tail: this.#location.listed, isStopping: this.#flush.isStopping };
+    const tail = this.#location.listed;
+    const context = { tail, listingMs: tail.listingMs, isStopping: this.#flush.isStopping };
     const { lastIndex } = this.#queue;
     const fullBytes = partBytesOf(this.#deps.settings);
     const isSmall = this.#claims.partBytes < fullBytes;
     const end = await this.#writer.append(place, after, context);
     const listedEnd = this.#location.listed.end;
     if (end === null || listedEnd === null || comparePoints(listedEnd, after) < 0) return false;
+    // A peer that has stored most of this part meanwhile is not much slower. A trial stores less.
+    if (listedEnd.offset - after.offset > (end.offset - after.offset) / 2)
+      this.#claims.respectAll();
     if (comparePoints(listedEnd, end) > 0) {
       this.#claims.notePeerProgress();
       return this.#flush.isStopping;
@@ -272,7 +277,9 @@ export class Archiver implements BackupHealth {
     this.#location.extendTo(end);
     if (end.index > listedEnd.index) this.#flush.trustUpTo(Infinity);
     this.#releaseArchived();
-    return (isSmall && end.index < lastIndex) || this.#queue.bytes >= fullBytes;
+    // After a trial, which has no claim, the next tick decides whether this node takes over.
+    const isTrial = !context.isStopping && !this.#claims.isClaiming;
+    return ((isSmall || isTrial) && end.index < lastIndex) || this.#queue.bytes >= fullBytes;
   }
 
   get #situation(): Situation {

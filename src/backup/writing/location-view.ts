@@ -21,6 +21,8 @@ interface Surveyed {
 export interface View extends Tail, Surveyed {
   /** When the listing began. */
   readonly listedAt: number;
+  /** How long it took to find the end, which is about one round trip. */
+  readonly listingMs: number;
   /** Whether no running member has the entries after `end`. */
   readonly isGapFinal: boolean;
 }
