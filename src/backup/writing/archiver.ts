@@ -176,7 +176,7 @@ export class Archiver implements BackupHealth {
     return { ...surveyed, ...tail, gap, listedAt, listingMs, isGapFinal };
   }
 
-  /** Resolves to whether the gap is final. Restarts the wait for a backup if a peer is closing it. */
+  /** Resolves to whether the gap is final. A peer that is closing it restarts the wait. */
   async #askAboutGap(tail: Tail): Promise<boolean> {
     const { source } = this.#deps;
     if (this.#flush.isStopping) return false;
