@@ -89,6 +89,19 @@ test("a member that lacks the backlog waits for the slow parts of a peer", async
   expect(run.lines.join()).not.toContain("has a gap");
 });
 
+test("a member that has begun a generation repeats its failed backup out of turn", async () => {
+  const run = await fallBehind({ fault: "full" });
+  const node = run.nodes.findLast((each) => each !== leaderOf(run.nodes));
+  const backups = () => run.lines.filter((line) => line.includes(`${node.id}: making a full`));
+  run.location.bytesPerMs = Number.POSITIVE_INFINITY;
+  node.stop("kill");
+  await run.pass(4_000);
+  node.start();
+  await run.runFor(5_000);
+  expect(backups()[0]).toContain("has a gap");
+  expect(backups()[1]).toContain("needs one to begin with");
+});
+
 test("small backups protect the newest writes, and the older revisions follow", async () => {
   const run = await fallBehind({ fault: "full", isStateSmall: true });
   run.isWriting = false;

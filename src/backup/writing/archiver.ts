@@ -316,7 +316,9 @@ export class Archiver implements BackupHealth {
     const need = needOf(situation);
     const end = situation.hasGap ? situation.end : (situation.survey.base?.label ?? null);
     const isSame = this.#need?.need === need && this.#need.end?.index === end?.index;
-    if (!isSame) this.#need = need && { need, end, since: clock.now() };
+    // This node has had its turn if its own backup began the generation. Its peers fill the gap.
+    const hasTurn = need === "first" && (situation.task === "backUp" || situation.isBackingOff);
+    if (!isSame) this.#need = need && { need, end, since: hasTurn ? -Infinity : clock.now() };
     if (need === null && situation.task === null) this.#tasks.resetBackoff();
     const neededMs = clock.now() - (this.#need?.since ?? clock.now());
     this.#warnings.checkBackups(situation, need, neededMs);
