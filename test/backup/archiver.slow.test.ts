@@ -458,7 +458,8 @@ test("when a node with a new recipient takes over, that key alone restores", asy
     recipientOf: (id) => keys[id].recipient,
   });
   await until("n2 warns", () => cluster.lines.join().includes("another --backup-recipient"));
-  expect(cluster.archivers.get("n2").restorableAgeMs).toBe(null);
+  // The warning may be from n1, if n2 has made the first backup.
+  await until("n2 has seen it", () => cluster.archivers.get("n2").restorableAgeMs === null);
   cluster.ranks.set("n1", 1e6).set("n2", 0);
   await until("n2 has made a backup", () => cluster.lags()[1] === 0);
   await until("n1 has seen it", () => cluster.archivers.get("n1").restorableAgeMs === null);
