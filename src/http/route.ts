@@ -2,7 +2,7 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { z } from "zod";
 import { must } from "../lib/assert.ts";
-import type { Call } from "../net/request/call.ts";
+import { type Call, withNewDeadline } from "../net/request/call.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import type { KvService } from "../service/kv-service.ts";
@@ -254,13 +254,14 @@ function handlerFor({ gate, responder, clusterId }: ServiceDeps, declared: Route
 /** Runs the handler. If authentication was enabled meanwhile, authenticates and retries once. */
 async function runHandler(handle: Handler, context: RouteContext): ReturnType<Handler> {
   const { service, call, request } = context;
+  const timeoutMs = call.deadline - performance.now();
   try {
     return await handle(context);
   } catch (error) {
     const needsAuth = error instanceof ServiceError && error.code === "AUTH_REQUIRED";
     if (!needsAuth || call.author !== null) throw error;
     const author = await authenticate(service, request);
-    return handle({ ...context, call: { ...call, author } });
+    return handle({ ...context, call: withNewDeadline({ ...call, author }, timeoutMs) });
   }
 }
 

@@ -3,6 +3,7 @@ import { createHash, randomBytes } from "node:crypto";
 import { z } from "zod";
 import { formatTime } from "../../lib/time.nodejs.ts";
 import type { HeldLock, LockState } from "../../service/locks/locks.ts";
+import { authenticate } from "../authenticate.ts";
 import { LIST_ENTRIES_DEFAULT } from "../limits.ts";
 import { commonParams, duration, pageParams, ttl, wholeNumber } from "../params.ts";
 import {
@@ -106,7 +107,8 @@ export const lockRoutes = [
     async handle({ service, call, path, body, request }) {
       const { owner = generateOwner(call.idempotencyKey), ttl: ttlMs, wait: waitMs = 0 } = body;
       const keepsPlace = isPlaceKept(request.headers["quorate-keep-place"]) && waitMs > 0;
-      const wanted = { name: nameIn(path), owner, ttlMs, waitMs, keepsPlace };
+      const signIn = () => authenticate(service, request);
+      const wanted = { name: nameIn(path), owner, ttlMs, waitMs, keepsPlace, signIn };
       const held = await service.locks.acquire(wanted, call);
       return jsonResponse(serializeLock(held), replayHeaders(held));
     },

@@ -3,7 +3,7 @@ import type { FastifyRequest } from "fastify";
 import type { Key } from "../../core/kv/mvcc/key.ts";
 import type { KeyRange } from "../../core/kv/mvcc/query.ts";
 import type { KeyValue, Metadata } from "../../core/kv/mvcc/version.ts";
-import { type Call, callWithTimeout, type ReadCall, toReadCall } from "../../net/request/call.ts";
+import { type Call, type ReadCall, toReadCall, withNewDeadline } from "../../net/request/call.ts";
 import { ServiceError } from "../../net/request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { WithExpiry } from "../../service/reads.ts";
@@ -92,13 +92,6 @@ export async function readOrWait(
     }
     if (isDeletion) return read();
   }
-}
-
-/** Returns the call with a new deadline, for the read that follows a wait. */
-export function withNewDeadline(call: ReadCall, timeoutMs: number): ReadCall {
-  const { deadline } = callWithTimeout(timeoutMs);
-  if (call.scope !== undefined) call.scope.deadline = deadline;
-  return { ...call, deadline };
 }
 
 async function readKey(

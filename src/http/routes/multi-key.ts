@@ -4,7 +4,7 @@ import { FIRST_KEY, type Key, prefixEnd } from "../../core/kv/mvcc/key.ts";
 import { type PageQuery, prefixRange } from "../../core/kv/mvcc/query.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { ReadResult } from "../../service/reads.ts";
-import type { ReadCall } from "../../net/request/call.ts";
+import { type ReadCall, withNewDeadline } from "../../net/request/call.ts";
 import { parseKey, parsePrefix } from "../body.ts";
 import { serializeJson, LazyArray } from "../incremental-json.ts";
 import {
@@ -30,7 +30,7 @@ import { batch, list } from "../openapi/responses.ts";
 import { revisionOf } from "./history.ts";
 import { encodeCursor, decodeCursor } from "./cursor.ts";
 import { serializeItem, estimateJsonBytes, serializeExpiry, serializeKey } from "./serializers.ts";
-import { waitForChange, createReadCall, withNewDeadline } from "./long-poll.ts";
+import { waitForChange, createReadCall } from "./long-poll.ts";
 import { encoding } from "./txn-body.ts";
 
 const listParams = {

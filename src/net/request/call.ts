@@ -79,6 +79,13 @@ export function callWithTimeout(timeoutMs: number, clock: Pick<Clock, "now"> = n
   };
 }
 
+/** Returns the call with a new deadline, for the work that follows a wait. */
+export function withNewDeadline<Given extends Call>(call: Given, timeoutMs: number): Given {
+  const { deadline } = callWithTimeout(timeoutMs);
+  if (call.scope !== undefined) call.scope.deadline = deadline;
+  return { ...call, deadline };
+}
+
 /** An internal call, which has all permissions. */
 export function internalCall(timeoutMs: number, clock?: Pick<Clock, "now">): Call {
   return { ...callWithTimeout(timeoutMs, clock), author: "node" };

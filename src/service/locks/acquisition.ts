@@ -123,7 +123,8 @@ export class Acquisition {
     const { waitMs, keepsPlace = false } = this.#request;
     const until = (clock.now() + waitMs) as Millis;
     for (;;) {
-      this.#deps.writer.authorizeWait(this.#request.name);
+      const refusal = this.#deps.writer.waitRefusal(this.#request.name);
+      if (refusal !== null) await this.#signInAgain(refusal);
       const queue = queues.at(this.#prefix);
       const own = store.get(this.#key);
       if (this.#call.scope?.isClosed === true || queue === null) return this.#giveUp();
@@ -143,6 +144,14 @@ export class Acquisition {
       if (own === null) await this.#enter();
       else await this.#keepWaiting(own, until);
     }
+  }
+
+  /** Rejects unless the request's credentials let it continue. */
+  async #signInAgain(refusal: ServiceError): Promise<void> {
+    const { signIn, name } = this.#request;
+    if (signIn === undefined || !needsSignIn(refusal.code)) throw refusal;
+    this.#deps.writer.actAs(await signIn());
+    this.#deps.writer.authorizeRead(name);
   }
 
   /** Keeps the key alive until the request has to check the queue again. */
@@ -255,8 +264,7 @@ function withUnknownOutcome(error: unknown): unknown {
   if (error.code === "LOCK_HELD" || error.code === "SHUTTING_DOWN") return error;
   const isUnknown = error.outcome === "unknown";
   // Unlike other writes, a request for a lock is safe to repeat.
-  const retryable =
-    isUnknown || error.retryable || error.code === "MEMBER_REMOVED" || needsSignIn(error.code);
+  const retryable = isUnknown || error.retryable || error.code === "MEMBER_REMOVED";
   const code = isUnknown ? error.code : "COMMIT_TIMEOUT";
   const text = `the request for the lock stays in its queue: ${error.message}`;
   return new ServiceError(code, text, { cause: error, retryable });

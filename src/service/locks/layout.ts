@@ -1,4 +1,5 @@
 /** The keys of Quorate's own locks, and the commands that change them. */
+import type { AuthInfo } from "../../core/kv/auth/users.ts";
 import { must } from "../../lib/assert.ts";
 import { isKeySize, type Key, keyFromBytes, prefixEnd } from "../../core/kv/mvcc/key.ts";
 import type { KvStore } from "../../core/kv/store.ts";
@@ -129,6 +130,8 @@ export interface LockRequest {
   readonly waitMs: number;
   /** The key stays in the queue when the wait times out, for the owner's next request. */
   readonly keepsPlace?: boolean;
+  /** Authenticates the request's credentials again, so that it need not leave the queue. */
+  readonly signIn?: () => Promise<AuthInfo | null>;
 }
 
 /**

@@ -21,7 +21,7 @@ export interface LockWriterDeps {
 
 export class LockWriter {
   readonly #deps: LockWriterDeps;
-  readonly #actor: Actor;
+  #actor: Actor;
   /** The timeout applies to each step separately, because waiting for the lock does not count. */
   readonly #timeoutMs: number;
 
@@ -60,10 +60,13 @@ export class LockWriter {
     this.#deps.permissions.authorize(this.#actor, readRequirement(name));
   }
 
-  /** Like `authorizeRead`, for a request that is already in the audit log. */
-  authorizeWait(name: string): void {
-    const refusal = this.#deps.permissions.refusalOf(this.#actor, readRequirement(name));
-    if (refusal !== null) throw refusal;
+  /** Returns why a waiter for this lock may not continue, or null. */
+  waitRefusal(name: string): ServiceError | null {
+    return this.#deps.permissions.refusalOf(this.#actor, readRequirement(name));
+  }
+
+  actAs(author: Call["author"]): void {
+    this.#actor = { ...this.#actor, author };
   }
 }
 

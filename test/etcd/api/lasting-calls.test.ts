@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { Election } from "../../../src/etcd/proto/election_pb.ts";
 import { Watch } from "../../../src/etcd/proto/etcd_pb.ts";
@@ -25,7 +26,11 @@ const DENIED = "is denied";
 
 function outcomeOf(error: string) {
   if (/user name is empty|auth store is old|invalid auth token/.test(error)) return SIGN_IN;
-  if (/sign in again|authentication is required|AUTH_REQUIRED|AUTH_OUTDATED/.test(error))
+  if (
+    /sign in again|authentication is required|token is invalid|AUTH_REQUIRED|AUTH_OUTDATED/.test(
+      error,
+    )
+  )
     return SIGN_IN;
   return /permission/i.test(error) ? DENIED : error;
 }
@@ -98,17 +103,16 @@ const CALLS = {
       return text().includes("event: error") ? outcomeOf(text()) : null;
     };
   },
-  longPoll(app, name) {
-    const text = send(app, "GET", `/v1/kv/${name}/first?wait=60s&since=${app.revision}`);
+  longPoll(app, name, query = "") {
+    const text = send(app, "GET", `/v1/kv/${name}/first?wait=60s&since=${app.revision}${query}`);
     return () => (text().includes(`"${AFTER}"`) ? CONTINUES : text() && outcomeOf(text()));
   },
   httpWaiter(app) {
     const text = send(app, "POST", "/v1/locks/job", { owner: "app", ttl: 60, wait: 60 });
     return () => {
       if (text() === "") return null;
-      const { token, error, retryable } = JSON.parse(text());
-      if (token !== undefined) return CONTINUES;
-      return retryable ? SIGN_IN : outcomeOf(error).replace(SIGN_IN, error);
+      const { token, error } = JSON.parse(text());
+      return token === undefined ? outcomeOf(error) : CONTINUES;
     };
   },
 };
@@ -222,13 +226,22 @@ test("calls whose credentials were ignored continue when authentication is enabl
   const { service } = app.site;
   app.token = await tokenFor(app.site, "API token");
   const outcomes = [CALLS.lockWaiter(app, "lockWaiter"), CALLS.observer(app, "observer")];
-  outcomes.push(CALLS.longPoll(app, "longPoll"));
-  await until("all calls wait", () => service.watches.count === outcomes.length);
+  outcomes.push(CALLS.longPoll(app, "longPoll", "&timeout=1s"), CALLS.httpWaiter(app));
+  await until("all calls wait", () => {
+    return (
+      service.watches.count === outcomes.length - 1 && service.locks.queues.has("locks/job/app")
+    );
+  });
+  // The long poll's timeout applies to its reads, and not to the wait between them.
+  await sleep(1_100);
+  const read = vi.spyOn(service.reads, "get");
+  const enabledAt = performance.now();
   await enable(app.site);
-  const remove = { type: "delete", key: "lockWaiter/first", conditions: [], returnPrevious: false };
-  await service.write(remove, root());
+  for (const key of ["lockWaiter/first", "locks/job/first"])
+    await service.write({ type: "delete", key, conditions: [], returnPrevious: false }, root());
   for (const name of ["observer", "longPoll"])
     await service.write(putOf(`${name}/first`, AFTER), root());
   await until("all calls have an outcome", () => outcomes.every((outcome) => outcome()));
-  expect(outcomes.map((outcome) => outcome())).toEqual([CONTINUES, CONTINUES, CONTINUES]);
+  expect(outcomes.map((outcome) => outcome())).toEqual(outcomes.map(() => CONTINUES));
+  for (const [, , { deadline }] of read.mock.calls) expect(deadline).toBeGreaterThan(enabledAt);
 });

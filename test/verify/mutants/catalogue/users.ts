@@ -117,10 +117,10 @@ export const userRights: readonly Mutation[] = [
     id: "X14-holder-is-told-after-the-wait",
     breaks: "A lock waiter learns the holder after its permission was revoked.",
     edits: [
-      { file: "src/service/locks/acquisition.ts", from: "writer.authorizeRead(name);", to: "" },
+      { file: "src/service/locks/acquisition.ts", from: " writer.authorizeRead(name);", to: "" },
       {
-        file: "src/service/locks/lock-writer.ts",
-        from: "if (refusal !== null) throw refusal;",
+        file: "src/service/locks/acquisition.ts",
+        from: "if (refusal !== null) await this.#signInAgain(refusal);",
         to: "",
       },
     ],
