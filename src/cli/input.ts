@@ -53,6 +53,13 @@ export async function readAll(stream: AsyncIterable<Uint8Array>): Promise<Uint8A
   return Buffer.concat(chunks);
 }
 
+/** Throws CommandError unless a command that also has `--dry-run` can ask for confirmation. */
+export function requireTerminal({ hasDataOnStdin }: { readonly hasDataOnStdin: boolean }): void {
+  if (process.stdin.isTTY && !hasDataOnStdin) return;
+  const text = "cannot ask for confirmation without a terminal: add --yes or --dry-run";
+  throw new CommandError(text, EXIT.usage);
+}
+
 /** Prompts for confirmation. Only "y" and "yes" confirm; end of input counts as no. */
 export async function isConfirmed(
   question: string,

@@ -17,7 +17,8 @@ import {
 import { pluralize } from "./units.ts";
 
 interface Version {
-  readonly revision: number;
+  /** Or a word for a value that has no revision yet. */
+  readonly revision: number | string;
   readonly bytes: Uint8Array;
 }
 
@@ -36,8 +37,8 @@ export function diffOfChange(change: Change): string[] {
   return unifiedDiff(displayKey(change), [before, after]);
 }
 
-/** What an undo to `revision` does to a key. The step must have its current value. */
-export function diffOfStep(step: Step, revision: number): string[] {
+/** What a step does to a key, if its value is from `revision`. It must have the current value. */
+export function diffOfStep(step: Step, revision: Version["revision"]): string[] {
   const bytesOf = (text = ""): Uint8Array => Buffer.from(text, "latin1");
   const { key, action, value, currentValue, modRevision } = step;
   return unifiedDiff(displayValue(bytesOf(key)), [

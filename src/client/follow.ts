@@ -4,13 +4,14 @@ import { Freshness } from "./freshness.ts";
 import { LinkedController } from "./linked-controller.ts";
 import type { Entry } from "./values.ts";
 import { batchesOf, checkOptions, rangeOf, type WatchHooks, type WatchOptions } from "./watch.ts";
+import type { Batch } from "./watch-stream.ts";
 
 export type Entries = ReadonlyMap<string, Entry>;
 
 /** Derives the value of a `Followed` from the watched keys. */
 export interface Projection<T> {
-  /** Called with the keys at a revision: after each list, and after each later change. */
-  readonly read: (entries: Entries, revision: number) => T;
+  /** Called with the keys at a revision: after each list, and with the events of each change. */
+  readonly read: (entries: Entries, revision: number, events?: Batch["events"]) => T;
   /** Called between each list and its `read`. It may reorder the entries. */
   readonly prepare?: (
     entries: Map<string, Entry>,
@@ -90,7 +91,7 @@ export class Followed<T> {
       onListed: async (listed) => {
         await view.prepare?.(entries, { revision: listed.revision, signal });
         isSynced = true;
-        this.#publish(view, entries, listed.revision);
+        this.#publish(view, view.read(entries, listed.revision));
         this.#freshness.onListed(listed);
       },
       onConnect: (stream) => this.#freshness.onConnect(stream),
@@ -110,7 +111,7 @@ export class Followed<T> {
         }
         if (!isSynced) continue;
         const hasChanges = batch.events.some((event) => "key" in event);
-        if (hasChanges) this.#publish(view, entries, batch.revision);
+        if (hasChanges) this.#publish(view, view.read(entries, batch.revision, batch.events));
         this.#freshness.onApplied(batch);
       }
     } catch (error) {
@@ -120,9 +121,9 @@ export class Followed<T> {
     }
   }
 
-  #publish({ read, isSame }: Projection<T>, entries: Entries, revision: number): void {
+  #publish({ isSame }: Projection<T>, value: T): void {
     const before = this.#value;
-    this.#value = read(entries, revision);
+    this.#value = value;
     if (this.#count > 0 && isSame(before, this.#value)) return;
     this.#count += 1;
     this.#next.resolve();

@@ -235,12 +235,19 @@ function isSameLease(old: KeyLease | null, now: KeyLease | null): boolean {
   return Math.abs(old.expiresAt - now.expiresAt) < TTL_TOLERANCE_MS;
 }
 
-/** The keys of etcd's locks and elections end in the id of their lease, in hex. */
 function isLock(state: KeyState | null): boolean {
-  if (state === null || state.lease === null) return false;
-  const { key, lease } = state;
-  const isOfEtcd = lease.id !== null && key.endsWith(`/${BigInt(lease.id).toString(16)}`);
+  return state !== null && state.lease !== null && isLockKey(state.key, state.lease.id);
+}
+
+/** Whether a key that has this lease belongs to a lock. etcd's end in the lease's id, in hex. */
+export function isLockKey(key: string, lease: KeyLease["id"] | bigint): boolean {
+  const isOfEtcd = lease !== null && key.endsWith(`/${BigInt(lease).toString(16)}`);
   return isOfEtcd || LOCK_KEY.test(key);
+}
+
+/** Whether `isLockKey` is true for some lease. */
+export function mayBeLockKey(key: string): boolean {
+  return /\/[1-9a-f][0-9a-f]{0,15}$/.test(key) || LOCK_KEY.test(key);
 }
 
 /** Halves a refused batch until the keys that caused the refusal are alone. */
@@ -258,7 +265,7 @@ async function* applyBatch(send: Send, batch: readonly Step[]): AsyncGenerator<O
 
 /** Resolves to null if there is no space for several steps at once. */
 async function write(send: Send, batch: readonly Step[]): Promise<StepResult | null> {
-  const txn = { compare: batch.map(compareOf), success: batch.map(operationOf) };
+  const txn = transactionOf(batch);
   if (txn.success.includes(null)) return "lease_ended";
   try {
     const { succeeded } = (await send("POST", "/v1/txn", txn)) as { succeeded: boolean };
@@ -267,7 +274,8 @@ async function write(send: Send, batch: readonly Step[]): Promise<StepResult | n
     const { code, status } = error as { code?: unknown; status?: unknown };
     if (code === "LEASE_NOT_FOUND") return "lease_ended";
     if (code === "PERMISSION_DENIED" && batch.some(({ lease }) => lease !== null)) {
-      await checkKeysAreWritable(send, batch);
+      // The denial of a key, unlike that of a lease, stops the undo.
+      await checkWritable(send, batch);
       return "lease_denied";
     }
     if (code === "NO_SPACE" && batch.length > 1) return null;
@@ -277,16 +285,24 @@ async function write(send: Send, batch: readonly Step[]): Promise<StepResult | n
 }
 
 /**
- * Tells the denial of a lease from that of a key, which stops the undo. The server checks the
- * permissions of a transaction even if its comparison fails, as this one always does.
+ * Rejects if the server refuses the keys or values of the steps, and writes nothing. It checks the
+ * permissions and sizes of a transaction even if its comparison fails, as this one always does.
  */
-async function checkKeysAreWritable(send: Send, batch: readonly Step[]): Promise<void> {
+export async function checkWritable(send: Send, batch: readonly Step[]): Promise<void> {
   const steps = batch.map((step) => ({
     ...step,
     lease: null,
     modRevision: Number.MAX_SAFE_INTEGER,
   }));
-  await send("POST", "/v1/txn", { compare: steps.map(compareOf), success: steps.map(operationOf) });
+  await send("POST", "/v1/txn", transactionOf(steps));
+}
+
+/** Writes the steps unless one of their keys has changed. An expired step's operation is null. */
+export function transactionOf(steps: readonly Step[]): {
+  readonly compare: readonly object[];
+  readonly success: readonly (object | null)[];
+} {
+  return { compare: steps.map(compareOf), success: steps.map(operationOf) };
 }
 
 function compareOf({ key, modRevision }: Step) {

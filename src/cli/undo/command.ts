@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { readName } from "../argument-parsers.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { diffOption, identityOption } from "../global-options.ts";
-import { isStandardInput } from "../input.ts";
+import { isStandardInput, requireTerminal } from "../input.ts";
 import { type CommonOptions, withCommonOptions, withSession } from "../session.ts";
 import { readRestorePoint } from "../times.ts";
 import { undoCommand } from "./command-line.ts";
@@ -62,10 +62,7 @@ export function addUndoCommand(program: Command): void {
         throw new CommandError("specify the earlier state with --to, --from or both", EXIT.usage);
       }
       const hasDataOnStdin = from !== undefined && isStandardInput(from);
-      if (!dryRun && !yes && (!process.stdin.isTTY || hasDataOnStdin)) {
-        const text = "cannot ask for confirmation without a terminal: add --yes or --dry-run";
-        throw new CommandError(text, EXIT.usage);
-      }
+      if (!dryRun && !yes) requireTerminal({ hasDataOnStdin });
       // Imported here, as the other commands start faster without it.
       const { undo } = await import("./run.ts");
       await withSession({ ...flags, hasDataOnStdin }, dryRun ? "read" : "write", (session) =>

@@ -7,23 +7,36 @@ import {
   keysAt,
   type Send,
   type Step,
-  type StepResult,
   stepsBetween,
   type Target,
 } from "../../client/undo.ts";
-import { quotaProblem } from "../../client/undo-quotas.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { historyAt } from "../history.ts";
-import { isConfirmed } from "../input.ts";
 import { nodeBefore } from "../older-node.ts";
-import { displayValue, Output, type Result, valueToJson } from "../output.ts";
+import { Output } from "../output.ts";
 import { Progress } from "../progress.ts";
 import type { Session } from "../session.ts";
+import {
+  approve,
+  canRevert,
+  count,
+  countFields,
+  type Counts,
+  formatStep,
+  noCounts,
+  type Plan,
+  planText,
+  preview,
+  requireRoom,
+  resultText,
+  senderOf,
+  type Steps,
+  writesOf,
+} from "../step-preview.ts";
 import { pluralize } from "../units.ts";
 import type { Selection } from "./command-line.ts";
 import { saveSteps } from "./saved-steps.ts";
 import { openSource, type Source, type SourceFlags } from "./sources.ts";
-import { oneLine } from "../../lib/text.ts";
 
 export interface UndoFlags extends SourceFlags {
   readonly dryRun?: boolean;
@@ -35,9 +48,6 @@ export interface UndoSelection extends Selection {
   /** Returns the command that returns the same keys to a revision. */
   readonly commandFor: (revision: number) => string;
 }
-
-/** The number of keys for each action. `locks` is a part of `skip`. */
-type Counts = Record<Step["action"] | "locks", number>;
 
 interface Undo {
   readonly session: Session;
@@ -52,17 +62,8 @@ interface Undo {
   readonly showsDiffs: boolean;
 }
 
-/** The number of keys that are shown before the question. */
-const PREVIEW_KEYS = 20;
 const OLD_NODE_LIMITS =
   "so an undo cannot check quotas, and may skip keys whose TTL has not ended: upgrade it";
-const REASONS: Readonly<Record<Exclude<StepResult, "done">, string>> = {
-  changed: "it has changed meanwhile",
-  lease_ended: "its lease or TTL has ended",
-  lease_denied: "its lease has other keys, which you may not write",
-  lock: "it belongs to a lock or an election",
-  too_large: "its value is too large for this cluster",
-};
 
 /** Returns the exit code. Rejects with CommandError, Interrupted, OperatorError or QuorateError. */
 export async function undo(
@@ -71,10 +72,7 @@ export async function undo(
   flags: UndoFlags,
 ): Promise<number> {
   const { caller, output } = session;
-  const send: Send = (method, path, json) => {
-    const kind = path === "/v1/txn" ? "write" : "read";
-    return caller.call({ kind, method, path, ...(json && { json }) });
-  };
+  const send = senderOf(session);
   const source = await openSource(session, send, flags);
   const oldNode = await nodeBefore("0.4.0", caller);
   if (oldNode !== null) session.warn(`${oldNode}, ${OLD_NODE_LIMITS}`);
@@ -85,18 +83,18 @@ export async function undo(
   const job = { session, send, selection, targets, source, before, again, showsDiffs };
   await warnOfEmptyTargets(job);
   if (flags.dryRun === true) {
-    const counts = await preview(job, stepsOf(job), { output });
-    output.print(planText(job, counts), ...summaryOf(job, counts, { dry_run: true }));
-    await requireRoom(job, stepsOf(job));
+    const plan = planOf(job, () => stepsOf(job));
+    const counts = await preview(plan, output);
+    output.print(planText(plan, counts), ...summaryOf(job, counts, { dry_run: true }));
+    await plan.check();
     return EXIT.done;
   }
   const saved = await saveSteps(stepsOf(job));
   try {
     const readSteps = () => saved ?? stepsOf(job);
-    if (flags.yes !== true) await confirm(job, readSteps);
-    else if (showsDiffs) await preview(job, writesIn(readSteps()), { output });
-    // Checked after the question too, as other clients may have used the space meanwhile.
-    await requireRoom(job, readSteps());
+    const isAll = selection.prefixes.includes("");
+    const question = isAll ? "The empty prefix selects all keys. Continue?" : "Continue?";
+    await approve(planOf(job, readSteps), output, { yes: flags.yes === true, question });
     return await interruptible((signal) => write(job, readSteps, signal));
   } finally {
     saved?.close();
@@ -118,9 +116,13 @@ async function* stepsOf({ send, targets, source, before, showsDiffs }: Undo): As
   }
 }
 
-/** Leaves out the skipped keys, which `write` reports. */
-async function* writesIn(steps: Steps): AsyncIterable<Step> {
-  for await (const step of steps) if (step.action !== "skip") yield step;
+function planOf({ send, targets, source, showsDiffs }: Undo, readSteps: () => Steps): Plan {
+  return {
+    readSteps,
+    purpose: `To return to ${source.label}`,
+    diffLabel: showsDiffs ? source.revision : null,
+    check: () => requireRoom(send, targets, readSteps()),
+  };
 }
 
 /** Otherwise a mistyped name would look like one whose keys are unchanged. */
@@ -133,49 +135,6 @@ async function warnOfEmptyTargets({ session, send, targets, source, before }: Un
     const name = JSON.stringify(Buffer.from(bytes, "latin1").toString());
     session.warn(`no key ${verb} ${name}, now or at revision ${source.revision}`);
   }
-}
-
-async function requireRoom({ send, targets }: Undo, steps: Steps): Promise<void> {
-  const problem = await quotaProblem(send, targets, steps);
-  if (problem !== null) throw new CommandError(`${problem}: nothing was changed`, EXIT.failed);
-}
-
-type Steps = AsyncIterable<Step> | Iterable<Step>;
-
-/** Prints up to `limit` steps, and counts all. */
-async function preview(
-  { source, showsDiffs }: Undo,
-  steps: Steps,
-  {
-    output,
-    limit = Number.POSITIVE_INFINITY,
-  }: { readonly output: Output; readonly limit?: number },
-): Promise<Counts> {
-  const diffs = showsDiffs ? await import("../unified-diff.ts") : null;
-  const counts = noCounts();
-  let total = 0;
-  for await (const step of steps) {
-    count(counts, step, step.reason ?? "done");
-    if (++total > limit) continue;
-    const result = formatStep(step, step.reason ?? "done");
-    if (diffs === null || step.action === "skip") output.printResult(result);
-    else await diffs.printWithDiff(output, result, diffs.diffOfStep(step, source.revision));
-  }
-  if (total > limit) output.print(`… and ${total - limit} more, which --dry-run lists`, {});
-  return counts;
-}
-
-/** Rejects with CommandError unless the user says yes, or there is nothing to write. */
-async function confirm(job: Undo, readSteps: () => Steps): Promise<void> {
-  const screen = new Output(process.stderr, "table");
-  const counts = await preview(job, readSteps(), { output: screen, limit: PREVIEW_KEYS });
-  if (writesOf(counts) === 0) return;
-  screen.print(planText(job, counts), {});
-  await requireRoom(job, readSteps());
-  const isAll = job.selection.prefixes.includes("");
-  const question = isAll ? "The empty prefix selects all keys. Continue?" : "Continue?";
-  if (await isConfirmed(question, { input: process.stdin, output: process.stderr })) return;
-  throw new CommandError("nothing was changed", EXIT.failed);
 }
 
 async function write(job: Undo, readSteps: () => Steps, signal: AbortSignal): Promise<number> {
@@ -210,48 +169,14 @@ async function write(job: Undo, readSteps: () => Steps, signal: AbortSignal): Pr
   }
   progress.end();
   const hasWritten = writesOf(counts) > 0;
-  const revert = hasWritten && (await canRevert(job)) ? revertCommand(job) : null;
+  const revert =
+    hasWritten && (await canRevert(job.session, job.before)) ? revertCommand(job) : null;
   if (hasWritten && revert === null)
     warn(`revision ${job.before} is compacted, so only a backup can revert this undo`);
-  output.print(resultText(job, counts, revert), ...summaryOf(job, counts, { revert }));
+  const result = resultText(`Undo to ${job.source.label}`, counts);
+  const text = revert === null ? result : `${result}\nTo revert it: ${revert}`;
+  output.print(text, ...summaryOf(job, counts, { revert }));
   return isPartial ? EXIT.partly : EXIT.done;
-}
-
-function formatStep({ key, action }: Step, result: StepResult): Result {
-  const bytes = Buffer.from(key, "latin1");
-  const { value, encoding } = valueToJson(bytes);
-  const named = { key: value, ...(encoding && { key_encoding: encoding }) };
-  const name = oneLine(displayValue(bytes));
-  if (result === "done")
-    return { text: `${action} ${name}`, data: { ...named, action }, raw: [action, name] };
-  const data = { ...named, action: "skip", reason: result };
-  return { text: `skip   ${name}: ${REASONS[result]}`, data, raw: ["skip", name, result] };
-}
-
-function planText({ source }: Undo, counts: Counts): string {
-  const { create, update, skip } = counts;
-  const plan = `create ${create}, update ${update}, delete ${counts.delete} and skip ${skip} keys`;
-  return `To return to ${source.label}: ${plan}.${locksText(counts)}`;
-}
-
-function resultText(job: Undo, counts: Counts, revert: string | null): string {
-  const { create, update, skip } = counts;
-  const done = `${create} created, ${update} updated, ${counts.delete} deleted, ${skip} skipped`;
-  const text = `Undo to ${job.source.label}: ${done}.${locksText(counts)}`;
-  return revert === null ? text : `${text}\nTo revert it: ${revert}`;
-}
-
-function locksText({ locks }: Counts): string {
-  const keys = pluralize(locks, "skipped key belongs", "skipped keys belong");
-  return locks === 0 ? "" : `\n${keys} to locks or elections.`;
-}
-
-/** The undo's own writes may have needed the space of the history. */
-function canRevert({ session, before }: Undo): Promise<boolean> {
-  return historyAt(session.caller, { revision: before }).then(
-    () => true,
-    (error: unknown) => !(error instanceof QuorateError && error.code === "REVISION_COMPACTED"),
-  );
 }
 
 function revertCommand({ selection, before }: Undo): string {
@@ -264,25 +189,10 @@ function summaryOf(
   counts: Counts,
   outcome: { readonly dry_run: true } | { readonly revert: string | null },
 ) {
-  const { create: created, update: updated, delete: deleted, skip: skipped } = counts;
   const revisions = { to_revision: source.revision, previous_revision: before };
   const isOnePrefix = prefixes.length === 1 && keys.length === 0;
   const prefix = isOnePrefix ? prefixes[0] : null;
-  const changes = { created, updated, deleted, skipped };
-  const columns = { prefix, ...revisions, ...changes, ...outcome };
+  const columns = { prefix, ...revisions, ...countFields(counts), ...outcome };
   const data = { ...columns, locks: counts.locks, to_time: source.time };
   return [data, Object.values(columns)] as const;
-}
-
-function noCounts(): Counts {
-  return { create: 0, update: 0, delete: 0, skip: 0, locks: 0 };
-}
-
-function count(counts: Counts, { action }: Step, result: StepResult): void {
-  counts[result === "done" ? action : "skip"]++;
-  if (result === "lock") counts.locks++;
-}
-
-function writesOf(counts: Counts): number {
-  return counts.create + counts.update + counts.delete;
 }

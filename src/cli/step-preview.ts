@@ -1,0 +1,177 @@
+/** Shows the steps of `undo` and `push`, and asks whether to write them. */
+import { Buffer } from "node:buffer";
+import { QuorateError } from "../client/error.ts";
+import type { Send, Step, StepResult, Target } from "../client/undo.ts";
+import { quotaProblem } from "../client/undo-quotas.ts";
+import { oneLine } from "../lib/text.ts";
+import { CommandError, EXIT } from "./exit.ts";
+import { historyAt } from "./history.ts";
+import { isConfirmed } from "./input.ts";
+import { displayValue, Output, type Result, valueToJson } from "./output.ts";
+import type { Session } from "./session.ts";
+import { pluralize } from "./units.ts";
+
+export type Steps = AsyncIterable<Step> | Iterable<Step>;
+
+/** The number of keys for each action. `locks` is a part of `skip`. */
+export type Counts = Record<Step["action"] | "locks", number>;
+
+/** What a command is about to write. */
+export interface Plan {
+  readonly readSteps: () => Steps;
+  /** Begins the summary, as in "To return to revision 7". */
+  readonly purpose: string;
+  /** Names the new values in diffs, such as by their revision. Null shows no diffs. */
+  readonly diffLabel: number | string | null;
+  /** Rejects with CommandError if the cluster would refuse the steps. */
+  readonly check: () => Promise<void>;
+}
+
+/** The number of keys that are shown before the question. */
+const PREVIEW_KEYS = 20;
+const REASONS: Readonly<Record<Exclude<StepResult, "done">, string>> = {
+  changed: "it has changed meanwhile",
+  lease_ended: "its lease or TTL has ended",
+  lease_denied: "its lease has other keys, which you may not write",
+  lock: "it belongs to a lock or an election",
+  too_large: "its value is too large for this cluster",
+};
+
+/** Sends transactions as writes, and all other requests as reads. */
+export function senderOf({ caller }: Pick<Session, "caller">): Send {
+  return (method, path, json) => {
+    const kind = path === "/v1/txn" ? "write" : "read";
+    return caller.call({ kind, method, path, ...(json && { json }) });
+  };
+}
+
+/** Prints up to `limit` steps, and counts all. */
+export async function preview(
+  { readSteps, diffLabel }: Plan,
+  output: Output,
+  limit = Number.POSITIVE_INFINITY,
+): Promise<Counts> {
+  const diffs = diffLabel === null ? null : await import("./unified-diff.ts");
+  const counts = noCounts();
+  let total = 0;
+  for await (const step of readSteps()) {
+    count(counts, step, step.reason ?? "done");
+    if (++total > limit) continue;
+    const result = formatStep(step, step.reason ?? "done");
+    if (diffs === null || diffLabel === null || step.action === "skip") output.printResult(result);
+    else await diffs.printWithDiff(output, result, diffs.diffOfStep(step, diffLabel));
+  }
+  if (total > limit) output.print(`… and ${total - limit} more, which --dry-run lists`, {});
+  return counts;
+}
+
+/**
+ * Shows the plan and asks `question`, or with `--yes` prints only the requested diffs. Rejects with
+ * CommandError if the user declines, or if the plan's check fails.
+ */
+export async function approve(
+  plan: Plan,
+  output: Output,
+  { yes, question }: { readonly yes: boolean; readonly question: string },
+): Promise<void> {
+  const writes = { ...plan, readSteps: () => writesIn(plan.readSteps()) };
+  if (!yes) await confirm(plan, question);
+  else if (plan.diffLabel !== null) await preview(writes, output);
+  // Checked after the question too, as other clients may have used the space meanwhile.
+  await plan.check();
+}
+
+/** Leaves out the skipped keys, which are reported with the result. */
+async function* writesIn(steps: Steps): AsyncIterable<Step> {
+  for await (const step of steps) if (step.action !== "skip") yield step;
+}
+
+/** Rejects with CommandError unless the user says yes, or there is nothing to write. */
+async function confirm(plan: Plan, question: string): Promise<void> {
+  const screen = new Output(process.stderr, "table");
+  const counts = await preview(plan, screen, PREVIEW_KEYS);
+  if (writesOf(counts) === 0) return;
+  screen.print(planText(plan, counts), {});
+  await plan.check();
+  if (await isConfirmed(question, { input: process.stdin, output: process.stderr })) return;
+  throw new CommandError("nothing was changed", EXIT.failed);
+}
+
+/** Rejects with CommandError if the result of the steps would exceed a quota. */
+export async function requireRoom(
+  send: Send,
+  targets: readonly Target[],
+  steps: Steps,
+): Promise<void> {
+  const problem = await quotaProblem(send, targets, steps);
+  if (problem !== null) throw new CommandError(`${problem}: nothing was changed`, EXIT.failed);
+}
+
+/** Whether an undo can return to a revision. Writes may have needed the space of the history. */
+export function canRevert({ caller }: Pick<Session, "caller">, revision: number): Promise<boolean> {
+  return historyAt(caller, { revision }).then(
+    () => true,
+    (error: unknown) => !(error instanceof QuorateError && error.code === "REVISION_COMPACTED"),
+  );
+}
+
+export function formatStep(
+  { key, action }: Pick<Step, "key" | "action">,
+  result: StepResult,
+): Result {
+  if (result !== "done") return formatSkip(key, result, REASONS[result]);
+  const { named, name } = formatKey(key);
+  return { text: `${action} ${name}`, data: { ...named, action }, raw: [action, name] };
+}
+
+/** `reason` is a word for programs, and `explanation` its text. */
+export function formatSkip(key: string, reason: string, explanation: string): Result {
+  const { named, name } = formatKey(key);
+  const data = { ...named, action: "skip", reason };
+  return { text: `skip   ${name}: ${explanation}`, data, raw: ["skip", name, reason] };
+}
+
+/** Formats a key, which is a byte string, for JSON and as text. */
+function formatKey(key: string): { readonly named: Result["data"]; readonly name: string } {
+  const bytes = Buffer.from(key, "latin1");
+  const { value, encoding } = valueToJson(bytes);
+  const named = { key: value, ...(encoding && { key_encoding: encoding }) };
+  return { named, name: oneLine(displayValue(bytes)) };
+}
+
+export function planText({ purpose }: Pick<Plan, "purpose">, counts: Counts): string {
+  const { create, update, skip } = counts;
+  const plan = `create ${create}, update ${update}, delete ${counts.delete} and skip ${skip} keys`;
+  return `${purpose}: ${plan}.${locksText(counts)}`;
+}
+
+/** `subject` begins the summary, as in "Undo to revision 7". */
+export function resultText(subject: string, counts: Counts): string {
+  const { create, update, skip } = counts;
+  const done = `${create} created, ${update} updated, ${counts.delete} deleted, ${skip} skipped`;
+  return `${subject}: ${done}.${locksText(counts)}`;
+}
+
+function locksText({ locks }: Counts): string {
+  const keys = pluralize(locks, "skipped key belongs", "skipped keys belong");
+  return locks === 0 ? "" : `\n${keys} to locks or elections.`;
+}
+
+/** The counts as fields of JSON. */
+export function countFields(counts: Counts): Readonly<Record<string, number>> {
+  const { create: created, update: updated, delete: deleted, skip: skipped } = counts;
+  return { created, updated, deleted, skipped };
+}
+
+export function noCounts(): Counts {
+  return { create: 0, update: 0, delete: 0, skip: 0, locks: 0 };
+}
+
+export function count(counts: Counts, { action }: Step, result: StepResult): void {
+  counts[result === "done" ? action : "skip"]++;
+  if (result === "lock") counts.locks++;
+}
+
+export function writesOf(counts: Counts): number {
+  return counts.create + counts.update + counts.delete;
+}
