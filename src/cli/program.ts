@@ -11,6 +11,7 @@ import { addDeleteCommand } from "./commands/delete.ts";
 import { addDuCommand } from "./commands/du.ts";
 import { CommandError, EXIT, Interrupted } from "./exit.ts";
 import { addExportCommand } from "./commands/export.ts";
+import { addFolderCommands } from "./folders/commands.ts";
 import { globalOptionsHelp, moveGlobalOptionsAfterCommand } from "./global-options.ts";
 import { wildcardWarnings } from "./hints.ts";
 import { addHistoryCommand } from "./commands/history.ts";
@@ -52,6 +53,7 @@ const COMMANDS = [
   addDeleteCommand,
   addHistoryCommand,
   addUndoCommand,
+  addFolderCommands,
   addListCommand,
   addWatchCommand,
   addTxnCommand,

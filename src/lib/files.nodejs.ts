@@ -1,8 +1,9 @@
 /** File operations that the server and the command line share. */
+import type { PathLike } from "node:fs";
 import { open } from "node:fs/promises";
 
 /** Syncs a directory, so that files created or renamed in it survive a power failure. */
-export async function syncDirectory(path: string): Promise<void> {
+export async function syncDirectory(path: PathLike): Promise<void> {
   const directory = await open(path, "r");
   try {
     await directory.sync();

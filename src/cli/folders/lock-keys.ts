@@ -1,0 +1,71 @@
+/**
+ * Finds the keys of locks. That takes the id of each key's lease, which watch events lack, and
+ * lists too once the lease has ended. Only the etcd gateway always has it.
+ */
+import { isLockKey } from "../../client/undo.ts";
+import { endOfPrefix } from "../../lib/bytes.ts";
+import type { EtcdGateway, KeysPage } from "../etcd-gateway.ts";
+import { CommandError, EXIT } from "../exit.ts";
+import type { Session } from "../session.ts";
+
+/** The mod revisions of keys whose names could be those of locks. The keys are byte strings. */
+export type Candidates = ReadonlyMap<string, number>;
+
+const PAGE_KEYS = 1_000;
+
+export class LockKeys {
+  readonly #access: Session["access"];
+  readonly #prefix: string;
+  #gateway: EtcdGateway | null = null;
+
+  constructor(access: Session["access"], prefix: string) {
+    this.#access = access;
+    this.#prefix = prefix;
+  }
+
+  /** Returns the candidates that belong to locks at a revision. Rejects with CommandError. */
+  async among(
+    candidates: Candidates,
+    revision: number,
+    signal?: AbortSignal,
+  ): Promise<Set<string>> {
+    if (candidates.size === 0) return new Set();
+    try {
+      return await this.#read(candidates, revision, signal);
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      // The revision may be compacted. The current one serves if the keys have not changed.
+      return await this.#read(candidates, 0, signal);
+    }
+  }
+
+  async #read(
+    candidates: Candidates,
+    revision: number,
+    signal?: AbortSignal,
+  ): Promise<Set<string>> {
+    // Imported here, as most prefixes have no candidates.
+    const { createGatewayClient } = await import("../etcd-gateway.ts");
+    this.#gateway ??= createGatewayClient(this.#access);
+    const locks = new Set<string>();
+    const left = [...candidates.keys()].sort().reverse();
+    const range = { range_end: btoa(endOfPrefix(this.#prefix) ?? "\0"), revision, keys_only: true };
+    // Each page starts at a candidate, so that one changed key costs one key's read.
+    for (let first = left.at(-1); first !== undefined; first = left.at(-1)) {
+      const request = { ...range, key: btoa(first), limit: Math.min(left.length, PAGE_KEYS) };
+      const { kvs = [] } = await this.#gateway.call<KeysPage>("kv/range", request, { signal });
+      for (const { key: encoded, lease, mod_revision: modRevision } of kvs) {
+        const key = atob(encoded);
+        if (key !== left.at(-1) || Number(modRevision) !== candidates.get(key)) continue;
+        left.pop();
+        // Lease ids are signed in the etcd API.
+        if (lease !== undefined && isLockKey(key, BigInt.asUintN(64, BigInt(lease))))
+          locks.add(key);
+      }
+      if (left.at(-1) === first) {
+        throw new CommandError("the keys have changed while they were read", EXIT.failed);
+      }
+    }
+    return locks;
+  }
+}

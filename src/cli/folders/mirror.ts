@@ -1,0 +1,134 @@
+/**
+ * Keeps a folder equal to the keys that it is told about. After its first round, it compares only
+ * the names that have changed, so the work for a change does not depend on the number of keys.
+ */
+import { Output } from "../output.ts";
+import { Progress } from "../progress.ts";
+import type { IsExcluded } from "./exclusions.ts";
+import type { Folder } from "./folder.ts";
+import { KeyTree } from "./key-tree.ts";
+import { isFolderName, problemOfName, type SkipReason } from "./names.ts";
+import { type ApplyOptions, applyPlan, removalsOf } from "./pull-apply.ts";
+import { planPull, type PullPlan } from "./pull-plan.ts";
+import { STAGING_PATH_BYTES } from "./staging.ts";
+
+export interface MirrorOptions {
+  readonly folder: Folder;
+  readonly deletes: boolean;
+  readonly isExcluded: IsExcluded;
+}
+
+/** The longest path, with its final NUL. */
+const PATH_BYTES_MAX = process.platform === "linux" ? 4_096 : 1_024;
+/** These depend on the folder, so the keys are tried again in each round. */
+const PASSING_REASONS: ReadonlySet<SkipReason> = new Set(["in_the_way", "protected", "collision"]);
+
+export class Mirror {
+  readonly #options: MirrorOptions;
+  readonly #progress = new Progress(new Output(process.stderr));
+  readonly #tree = new KeyTree();
+  /** The keys that cannot be files, and those of locks. A file with such a name is left alone. */
+  readonly #unwritten = new Set<string>();
+  readonly #locks = new Set<string>();
+  /** The names to compare in the next round, or null for all. */
+  #changed: Set<string> | null = null;
+  readonly #verified = new Set<string>();
+  /** The skipped keys that `takeSkipped` has yet to return, and those that it has returned. */
+  readonly #newlySkipped = new Map<string, SkipReason>();
+  readonly #reported = new Set<string>();
+
+  constructor(options: MirrorOptions) {
+    this.#options = options;
+  }
+
+  /** Without files, the prefix is probably mistyped or lost, so the folder must stay as it is. */
+  get hasFiles(): boolean {
+    return this.#tree.hasFiles;
+  }
+
+  get lockCount(): number {
+    return this.#locks.size;
+  }
+
+  /** Notes the value of a key, that it belongs to a lock, or with null that it is deleted. */
+  set(name: string, value: Uint8Array | "lock" | null): void {
+    if (this.#options.isExcluded(name)) return;
+    for (const each of [this.#unwritten, this.#locks, this.#reported, this.#newlySkipped]) {
+      each.delete(name);
+    }
+    const bytes = value === "lock" ? null : value;
+    const ofName = this.#problemOfName(name);
+    const hasStrayValue = isFolderName(name) && bytes !== null && bytes.length > 0;
+    const problem = ofName ?? (hasStrayValue ? "folder_value" : null);
+    if (value === "lock") this.#locks.add(name);
+    if (bytes !== null && problem !== null) {
+      this.#unwritten.add(name);
+      this.#newlySkipped.set(name, problem);
+    }
+    if (ofName !== null) return;
+    this.#tree.set(name, problem === null ? bytes : null);
+    this.#changed?.add(name);
+  }
+
+  /** Compares the keys with the folder. Throws CommandError. */
+  plan(): PullPlan {
+    const { folder, deletes, isExcluded } = this.#options;
+    const isSpared = (name: string): boolean =>
+      this.#locks.has(name) || this.#unwritten.has(name) || isExcluded(name);
+    const [verified, progress] = [this.#verified, this.#progress];
+    try {
+      const options = { folder, deletes, isSpared, verified, progress };
+      const plan = planPull(this.#tree.root, this.#changed, options);
+      this.#noteSkipped(plan);
+      return plan;
+    } finally {
+      progress.end();
+    }
+  }
+
+  /** Makes the folder equal to the keys, and returns what it has done. It may be repeated. */
+  async write(options: Pick<ApplyOptions, "beforeChange" | "signal">): Promise<PullPlan> {
+    const [{ folder }, progress] = [this.#options, this.#progress];
+    const plan = this.plan();
+    for (const { name } of removalsOf(plan)) this.#verified.delete(withoutSlash(name));
+    const done = await applyPlan(plan, { ...options, folder, progress }).finally(() =>
+      progress.end(),
+    );
+    for (const { entries } of done.writes) {
+      for (const { name } of entries) this.#verified.add(withoutSlash(name));
+    }
+    this.#noteSkipped(done);
+    this.#changed = new Set();
+    for (const [name, reason] of done.skipped) {
+      if (PASSING_REASONS.has(reason)) this.#changed.add(name);
+    }
+    return done;
+  }
+
+  /** Returns the skipped keys, each only once until it changes. */
+  takeSkipped(): ReadonlyMap<string, SkipReason> {
+    const skipped = new Map(this.#newlySkipped);
+    this.#newlySkipped.clear();
+    for (const name of skipped.keys()) this.#reported.add(name);
+    return skipped;
+  }
+
+  #noteSkipped({ skipped, writes }: PullPlan): void {
+    for (const { name } of writes.flatMap(({ entries }) => entries)) {
+      this.#reported.delete(name);
+      this.#newlySkipped.delete(name);
+    }
+    for (const [name, reason] of skipped) {
+      if (!this.#reported.has(name)) this.#newlySkipped.set(name, reason);
+    }
+  }
+
+  #problemOfName(name: string): SkipReason | null {
+    const pathBytes = this.#options.folder.root.length + STAGING_PATH_BYTES + name.length;
+    return problemOfName(name) ?? (pathBytes >= PATH_BYTES_MAX ? "too_long" : null);
+  }
+}
+
+function withoutSlash(name: string): string {
+  return isFolderName(name) ? name.slice(0, -1) : name;
+}

@@ -1,0 +1,133 @@
+/** Carries out the plan of a pull: stages all files, and only then changes the folder. */
+import {
+  accessSync,
+  constants,
+  mkdirSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  unlinkSync,
+} from "node:fs";
+import { dirname, resolve } from "node:path";
+import { must } from "../../lib/assert.ts";
+import { syncDirectory } from "../../lib/files.nodejs.ts";
+import { CommandError, EXIT } from "../exit.ts";
+import type { Folder } from "./folder.ts";
+import { isFolderName, textOfName } from "./names.ts";
+import type { PlannedEntry, PullPlan, Write } from "./pull-plan.ts";
+import { Staging, type StagingOptions } from "./staging.ts";
+
+export interface ApplyOptions extends Omit<StagingOptions, "skipped"> {
+  /** Called once before the first change. */
+  readonly beforeChange: () => Promise<void>;
+}
+
+/**
+ * Returns the plan without the names that the file system has refused. Rejects with CommandError,
+ * whose exit code tells whether the folder has changed, or with the signal's reason.
+ */
+export async function applyPlan(plan: PullPlan, options: ApplyOptions): Promise<PullPlan> {
+  const { folder } = options;
+  for (const name of plan.leftovers) {
+    const path = folder.pathOf(name);
+    attempt(folder, ["delete", name], () => rmSync(path, { recursive: true, force: true }));
+  }
+  if (plan.writes.length + plan.removals.length === 0) return plan;
+  await createRoot(folder);
+  requireRemovable(folder, removalsOf(plan));
+  const staging = new Staging({ ...options, skipped: plan.skipped });
+  let staged: PullPlan;
+  try {
+    staged = { ...plan, writes: await staging.stage(plan.writes) };
+    if (staged.writes.length + staged.removals.length === 0) return staged;
+    await options.beforeChange();
+    commit(folder, staged, staging);
+  } finally {
+    staging.remove();
+  }
+  await syncParents(folder, staged).catch(throwAsHalfway);
+  return staged;
+}
+
+export function removalsOf({ writes, removals }: PullPlan): PlannedEntry[] {
+  return [...writes.flatMap(({ obstacles }) => obstacles), ...removals];
+}
+
+async function createRoot(folder: Folder): Promise<void> {
+  const root = resolve(textOfName(folder.root));
+  try {
+    const first = mkdirSync(textOfName(folder.root), { recursive: true });
+    if (first === undefined) return;
+    for (let path = root; path.length >= resolve(first).length; path = dirname(path)) {
+      await syncDirectory(dirname(path));
+    }
+  } catch (error) {
+    throw folder.failure("create", "", error);
+  }
+}
+
+/** Staging finds a missing permission only where files are written. */
+function requireRemovable(folder: Folder, removals: readonly PlannedEntry[]): void {
+  for (const parent of new Set(removals.map(({ name }) => parentOf(name)))) {
+    attempt(folder, ["delete in", parent], () => accessSync(folder.pathOf(parent), constants.W_OK));
+  }
+}
+
+/** Synchronous, so that no signal ends it halfway. Files that are only deleted go last. */
+function commit(folder: Folder, { writes, removals }: PullPlan, staging: Staging): void {
+  let hasChanged = false;
+  const remove = ({ name }: PlannedEntry): void => {
+    const removeEntry = isFolderName(name) ? rmdirSync : unlinkSync;
+    attempt(folder, ["delete", name], () => removeEntry(folder.pathOf(name)));
+    hasChanged = true;
+  };
+  const rename = ({ parent, entries }: Write): void => {
+    const { name } = must(entries[0], "a write has no entry");
+    const staged = folder.pathOf(staging.stagedName(parent, name));
+    attempt(folder, ["replace", name], () => renameSync(staged, folder.pathOf(name)));
+    hasChanged = true;
+  };
+  try {
+    for (const write of writes) {
+      write.obstacles.forEach(remove);
+      rename(write);
+    }
+    removals.forEach(remove);
+  } catch (error) {
+    if (hasChanged) throwAsHalfway(error);
+    throw error;
+  }
+}
+
+/** Makes the renames and removals durable. */
+async function syncParents(folder: Folder, plan: PullPlan): Promise<void> {
+  const parents = new Set(plan.writes.map(({ parent }) => parent));
+  for (const { name } of plan.removals) parents.add(parentOf(name));
+  for (const { name } of plan.removals) parents.delete(name);
+  for (const parent of parents) {
+    await syncDirectory(folder.pathOf(parent)).catch((error: unknown) => {
+      throw folder.failure("sync", parent, error);
+    });
+  }
+}
+
+function throwAsHalfway(error: unknown): never {
+  if (!(error instanceof CommandError)) throw error;
+  throw new CommandError(`${error.message}; only some files have changed`, EXIT.partly);
+}
+
+function attempt(
+  folder: Folder,
+  [action, name]: readonly [action: string, name: string],
+  work: () => void,
+): void {
+  try {
+    work();
+  } catch (error) {
+    throw folder.failure(action, name, error);
+  }
+}
+
+function parentOf(name: string): string {
+  return name.slice(0, name.slice(0, -1).lastIndexOf("/") + 1);
+}

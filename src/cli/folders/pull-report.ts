@@ -1,0 +1,74 @@
+/** Prints what a pull has done, or would do. */
+import { oneLine } from "../../lib/text.ts";
+import type { Output } from "../output.ts";
+import { countFields, type Counts, formatSkip, noCounts, resultText } from "../step-preview.ts";
+import type { Folder } from "./folder.ts";
+import type { Mirror } from "./mirror.ts";
+import { SKIP_REASONS } from "./names.ts";
+import { removalsOf } from "./pull-apply.ts";
+import type { PullPlan } from "./pull-plan.ts";
+
+export interface Reported {
+  readonly output: Output;
+  readonly folder: Folder;
+  /** The prefix of the keys, as a byte string. */
+  readonly prefix: string;
+}
+
+export interface Round {
+  readonly plan: PullPlan;
+  readonly revision: number;
+  /** The numbers of keys that were named as skipped, and of those that belong to locks. */
+  readonly skipped: number;
+  readonly locks: number;
+}
+
+interface FileChange {
+  readonly name: string;
+  readonly action: "create" | "update" | "delete";
+}
+
+/** Names the keys that have been skipped since the last call, and returns their number. */
+export function printSkipped({ output, prefix }: Reported, mirror: Mirror): number {
+  const skipped = mirror.takeSkipped();
+  for (const [name, reason] of skipped) {
+    output.printResult(formatSkip(prefix + name, reason, SKIP_REASONS[reason]));
+  }
+  return skipped.size;
+}
+
+export function printResult({ output, folder }: Reported, round: Round): void {
+  const counts = countsOf(round);
+  const [path, { revision }] = [folder.display(""), round];
+  const text = resultText(`${oneLine(path)} has revision ${revision}`, counts);
+  output.print(text, { folder: path, ...countFields(counts), revision });
+}
+
+/** Lists every change, as a deleted file has no undo. */
+export function printPlan({ output, folder }: Reported, round: Round): void {
+  for (const { name, action } of changesOf(round.plan)) {
+    const file = folder.display(name);
+    output.print(`${action} ${oneLine(file)}`, { file, action }, [action, file]);
+  }
+  const counts = countsOf(round);
+  const [path, { revision }] = [folder.display(""), round];
+  const { create, update, skip } = counts;
+  const plan = `create ${create}, update ${update}, delete ${counts.delete} and skip ${skip} files`;
+  const data = { folder: path, ...countFields(counts), revision, dry_run: true };
+  output.print(`To pull revision ${revision} into ${oneLine(path)}: ${plan}.`, data);
+}
+
+function countsOf({ plan, skipped, locks }: Round): Counts {
+  const counts = { ...noCounts(), skip: skipped + locks, locks };
+  for (const { action } of changesOf(plan)) counts[action]++;
+  return counts;
+}
+
+function* changesOf(plan: PullPlan): Generator<FileChange> {
+  for (const { name, isListed, replaces } of plan.writes.flatMap(({ entries }) => entries)) {
+    if (isListed) yield { name, action: replaces === null ? "create" : "update" };
+  }
+  for (const { name, isListed } of removalsOf(plan)) {
+    if (isListed) yield { name, action: "delete" };
+  }
+}

@@ -1,0 +1,123 @@
+/** `quorate pull` without `--watch`: writes one revision, and runs the program. */
+import { Buffer } from "node:buffer";
+import { keysAt, mayBeLockKey } from "../../client/undo.ts";
+import { CommandError, EXIT, interruptible } from "../exit.ts";
+import { historyAt } from "../history.ts";
+import { Output } from "../output.ts";
+import { Progress } from "../progress.ts";
+import type { Session } from "../session.ts";
+import { senderOf } from "../step-preview.ts";
+import { pluralize } from "../units.ts";
+import { exclusionsOf } from "./exclusions.ts";
+import { Folder } from "./folder.ts";
+import { LockKeys } from "./lock-keys.ts";
+import { Mirror, type MirrorOptions } from "./mirror.ts";
+import { nameOfText, textOfName } from "./names.ts";
+import { printPlan, printResult, printSkipped, type Reported } from "./pull-report.ts";
+import { Reload } from "./reload.ts";
+
+export interface PullFlags {
+  readonly delete?: boolean;
+  readonly exclude?: readonly string[];
+  readonly dryRun?: boolean;
+  readonly revision?: number;
+  readonly at?: Date;
+  readonly watch?: boolean;
+}
+
+export interface PullArguments {
+  readonly folder: string;
+  readonly prefix: string;
+  /** The program and its arguments. Empty without one. */
+  readonly words: readonly string[];
+}
+
+/** What a pull works with, with or without `--watch`. */
+export interface Pull extends MirrorOptions, Reported {
+  readonly session: Session;
+  readonly lockKeys: LockKeys;
+  readonly reload: Reload;
+}
+
+export async function preparePull(
+  session: Session,
+  given: PullArguments,
+  flags: PullFlags,
+): Promise<Pull> {
+  const folder = new Folder(given.folder);
+  const prefix = nameOfText(given.prefix);
+  return {
+    session,
+    folder,
+    prefix,
+    output: session.output,
+    deletes: flags.delete === true,
+    isExcluded: await exclusionsOf(flags.exclude),
+    lockKeys: new LockKeys(session.access, prefix),
+    reload: new Reload(session, folder, given.words),
+  };
+}
+
+export function noFilesText({ prefix, folder }: Pull): string {
+  const name = JSON.stringify(textOfName(prefix));
+  return `no key under ${name} can be a file, so ${folder.display("")} is left as it is`;
+}
+
+/** Returns the exit code. Rejects with CommandError, Interrupted or QuorateError. */
+export async function pull(
+  session: Session,
+  given: PullArguments,
+  flags: PullFlags,
+): Promise<number> {
+  const job = await preparePull(session, given, flags);
+  const revision = await revisionOf(session, flags);
+  const mirror = await readKeys(job, revision);
+  if (!mirror.hasFiles) {
+    const skipped = printSkipped(job, mirror);
+    throw new CommandError(noFilesText(job), skipped > 0 ? EXIT.partly : EXIT.no);
+  }
+  const locks = mirror.lockCount;
+  if (flags.dryRun === true) {
+    const plan = mirror.plan();
+    const skipped = printSkipped(job, mirror);
+    printPlan(job, { plan, revision, skipped, locks });
+    return skipped > 0 ? EXIT.partly : EXIT.done;
+  }
+  return await interruptible(async (signal) => {
+    const plan = await mirror.write({ beforeChange: () => job.reload.markPending(), signal });
+    const skipped = printSkipped(job, mirror);
+    printResult(job, { plan, revision, skipped, locks });
+    signal.throwIfAborted();
+    const code = await job.reload.runIfPending();
+    if (code === EXIT.done) return skipped > 0 ? EXIT.partly : EXIT.done;
+    session.warn(`the program has exited with code ${code}: the next pull runs it again`);
+    return code;
+  });
+}
+
+async function revisionOf({ caller }: Session, { revision, at }: PullFlags): Promise<number> {
+  if (revision !== undefined) return revision;
+  return (await historyAt(caller, at === undefined ? "latest" : { at }, "at")).revision;
+}
+
+async function readKeys(job: Pull, revision: number): Promise<Mirror> {
+  const { session, prefix, lockKeys } = job;
+  const mirror = new Mirror(job);
+  const progress = new Progress(new Output(process.stderr));
+  const candidates = new Map<string, number>();
+  let total = 0;
+  try {
+    for await (const state of keysAt(senderOf(session), { prefix, revision })) {
+      const { key, value, lease, modRevision } = state;
+      mirror.set(key.slice(prefix.length), Buffer.from(value, "latin1"));
+      if (lease !== null && mayBeLockKey(key)) candidates.set(key, modRevision);
+      progress.show(`reading ${pluralize(++total, "key")}`);
+    }
+  } finally {
+    progress.end();
+  }
+  for (const key of await lockKeys.among(candidates, revision)) {
+    mirror.set(key.slice(prefix.length), "lock");
+  }
+  return mirror;
+}

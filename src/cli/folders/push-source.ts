@@ -1,0 +1,129 @@
+/** Reads all files of a folder for a push. A file that cannot be read must not look deleted. */
+import { Buffer } from "node:buffer";
+import { lstatSync, realpathSync, type Stats } from "node:fs";
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../core/kv/mvcc/key.ts";
+import { CommandError, EXIT } from "../exit.ts";
+import type { Progress } from "../progress.ts";
+import { pluralize } from "../units.ts";
+import type { IsExcluded } from "./exclusions.ts";
+import { type Folder, readWholeFile } from "./folder.ts";
+import { isReserved, segmentsOf } from "./names.ts";
+
+export interface FolderContent {
+  readonly files: ReadonlyMap<string, Buffer>;
+  /** The names of the folders, with their trailing slashes. */
+  readonly folders: ReadonlySet<string>;
+}
+
+export interface SourceOptions {
+  /** The prefix of the keys, as a byte string. */
+  readonly prefix: string;
+  readonly isExcluded: IsExcluded;
+  readonly progress: Progress;
+}
+
+/** An entry of the folder, or what its link points to. */
+interface Entry {
+  readonly name: string;
+  /** The path without links, as a byte string. */
+  readonly real: string;
+  readonly stats: Stats;
+}
+
+/** All files are held in memory, and links to folders can multiply them. */
+const ENTRIES_MAX = 1_000_000;
+const TOTAL_BYTES_MAX = 1024 ** 3;
+
+/** Throws CommandError, which names the file. */
+export function readFolder(folder: Folder, options: SourceOptions): FolderContent {
+  return new FolderReader(folder, options).read();
+}
+
+class FolderReader {
+  readonly #folder: Folder;
+  readonly #options: SourceOptions;
+  readonly #files = new Map<string, Buffer>();
+  readonly #folders = new Set<string>();
+  /** The real paths of the folders that are being read, from the outermost one. */
+  readonly #open: string[] = [];
+  #totalBytes = 0;
+
+  constructor(folder: Folder, options: SourceOptions) {
+    this.#folder = folder;
+    this.#options = options;
+  }
+
+  read(): FolderContent {
+    try {
+      this.#readFolder("", this.#realPathOf(""));
+    } catch (error) {
+      throw this.#folder.failure("read", "", error);
+    }
+    return { files: this.#files, folders: this.#folders };
+  }
+
+  #readFolder(parent: string, real: string): void {
+    this.#folders.add(parent);
+    this.#open.push(real.endsWith("/") ? real : `${real}/`);
+    for (const segment of this.#folder.list(parent)) {
+      if (isReserved(segment)) continue;
+      const name = parent + segment;
+      try {
+        this.#readEntry(name, this.#open.at(-1) + segment);
+      } catch (error) {
+        const { message } = this.#folder.failure("read", name, error);
+        throw new CommandError(`${message}; fix it, or add --exclude`, EXIT.failed);
+      }
+    }
+    this.#open.pop();
+  }
+
+  #readEntry(name: string, path: string): void {
+    const { isExcluded } = this.#options;
+    if (isExcluded(name)) return;
+    const found = lstatSync(this.#folder.pathOf(name));
+    if (!found.isFile() && isExcluded(`${name}/`)) return;
+    const entry = found.isSymbolicLink() ? this.#follow(name) : { name, real: path, stats: found };
+    if (entry.stats.isFile()) this.#readFile(entry);
+    else if (!entry.stats.isDirectory()) throw this.#refusal(name, "is a FIFO, socket or device");
+    else if (this.#open.includes(`${entry.real}/`)) throw this.#refusal(name, "is a link loop");
+    else this.#readFolder(`${name}/`, entry.real);
+    const count = this.#files.size + this.#folders.size;
+    if (count <= ENTRIES_MAX && this.#totalBytes <= TOTAL_BYTES_MAX) return;
+    const text = `${this.#folder.display("")} has more than ${ENTRIES_MAX} files or 1 GiB`;
+    throw new CommandError(`${text}: push a smaller folder`, EXIT.failed);
+  }
+
+  #follow(name: string): Entry {
+    const real = this.#realPathOf(name);
+    const [root = ""] = this.#open;
+    if (!`${real}/`.startsWith(root)) throw this.#refusal(name, "is a link that leaves the folder");
+    // The `.git` of a checkout can hold credentials.
+    if (segmentsOf(real.slice(root.length)).includes(".git")) {
+      throw this.#refusal(name, "is a link into .git");
+    }
+    return { name, real, stats: lstatSync(Buffer.from(real, "latin1")) };
+  }
+
+  #readFile({ name, real, stats: { size } }: Entry): void {
+    const { prefix, progress } = this.#options;
+    if (prefix.length + name.length > KEY_BYTES_MAX) {
+      throw this.#refusal(name, `needs a key of more than ${KEY_BYTES_MAX} bytes`);
+    }
+    if (size > VALUE_BYTES_MAX) throw this.#refusal(name, "is too large for a value");
+    const bytes = readWholeFile(Buffer.from(real, "latin1"), size);
+    if (bytes === null) throw this.#refusal(name, "has changed while it was read");
+    this.#files.set(name, bytes);
+    this.#totalBytes += size;
+    progress.show(`reading ${pluralize(this.#files.size, "file")}`);
+  }
+
+  #realPathOf(name: string): string {
+    return realpathSync.native(this.#folder.pathOf(name), "latin1");
+  }
+
+  #refusal(name: string, problem: string): CommandError {
+    const text = `${this.#folder.display(name)} ${problem}; fix it, or add --exclude`;
+    return new CommandError(text, EXIT.failed);
+  }
+}
