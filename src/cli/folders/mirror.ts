@@ -62,7 +62,7 @@ export class Mirror {
     const problem = ofName ?? (hasStrayValue ? "folder_value" : null);
     if (value === "lock") this.#locks.add(name);
     if (bytes !== null && problem !== null) {
-      this.#unwritten.add(name);
+      if (!isFolderName(name)) this.#unwritten.add(name);
       this.#newlySkipped.set(name, problem);
     }
     if (ofName !== null) return;

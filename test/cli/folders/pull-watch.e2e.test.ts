@@ -1,0 +1,137 @@
+/** `quorate pull --watch` keeps a folder current through failures of its program and the cluster. */
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
+import { eventually, until } from "../../support/until.ts";
+import { CliFixture } from "../fixture.ts";
+import { filesOf, putLock, setKeys, skippedIn } from "./files.ts";
+
+let cli: CliFixture;
+beforeAll(async () => {
+  cli = await CliFixture.start();
+});
+afterAll(() => cli.end());
+
+/** The program notes the file `a`, waits while `hold` exists, and fails while `fail` does. */
+const SCRIPT = `echo "$(cat "$0/files/a")" >> "$0/runs"
+  while [ -e "$0/hold" ]; do sleep 0.05; done; [ ! -e "$0/fail" ]`;
+
+function watch(prefix: string, parent = temporaryFolder()) {
+  const at = (name: string) => join(parent, name);
+  const args = ["pull", prefix, at("files"), "--watch", "--delete"];
+  const command = cli.start([...args, "--", "sh", "-c", SCRIPT, parent]);
+  const runs = () => (existsSync(at("runs")) ? readFileSync(at("runs"), "utf8") : "").split("\n");
+  return {
+    command,
+    at,
+    runs: () => runs().slice(0, -1),
+    files: () => filesOf(at("files")),
+    reloaded: (value: string) =>
+      until(`the program has accepted ${value}`, () => {
+        return runs().at(-2) === value && !existsSync(at("files/.quorate-pending"));
+      }),
+    warned: (text: string) => until(`a warning says ${text}`, () => command.stderr.includes(text)),
+  };
+}
+
+test("changes and deletes arrive, but locks and equal values run nothing", async () => {
+  await putLock(cli, "w/", 0xcd1);
+  await setKeys(cli, "w/", { a: "1", b: "1", "ports/80": "1" });
+  const { command, runs, files, reloaded } = watch("w/");
+  await reloaded("1");
+  await putLock(cli, "w/", 0xcd2);
+  await setKeys(cli, "w/", { a: "1", "../odd": "1" });
+  await command.printed("../odd");
+  await setKeys(cli, "w/", { a: "2", b: null, "b/c": "2", "ports/81": "2" });
+  await reloaded("2");
+  expect(files()).toEqual({ a: "2", "b/c": "2", "ports/80": "1", "ports/81": "2" });
+  expect([runs(), skippedIn(command.stdout, "w/")]).toEqual([
+    ["1", "2"],
+    { "../odd": "invalid_path" },
+  ]);
+  command.signal("SIGTERM");
+  expect((await command.ended).code).toBe(143);
+});
+
+test("revisions during a run are merged, even if they are compacted meanwhile", async () => {
+  await setKeys(cli, "m/", { a: "1" });
+  const parent = temporaryFolder();
+  writeFileSync(join(parent, "hold"), "");
+  const { at, runs, files, reloaded } = watch("m/", parent);
+  await until("the program runs", () => runs().length === 1);
+  await setKeys(cli, "m/", { a: "2", "ports/80": "2" });
+  await putLock(cli, "m/", 0xcd3);
+  await setKeys(cli, "m/", { a: "3" });
+  await setKeys(cli, "elsewhere/", { a: "1" });
+  await cli.call(["compact", String(await setKeys(cli, "elsewhere/", { a: "2" }))]);
+  expect(files()).toEqual({ a: "1", ".quorate-pending": "" });
+  rmSync(at("hold"));
+  await reloaded("3");
+  expect([runs(), files()]).toEqual([["1", "3"], { a: "3", "ports/80": "2" }]);
+});
+
+test("a failed program is repeated with a growing delay", async () => {
+  await setKeys(cli, "f/", { a: "1" });
+  const parent = temporaryFolder();
+  writeFileSync(join(parent, "fail"), "");
+  const { at, reloaded, warned } = watch("f/", parent);
+  await warned("the program has exited with code 1; trying again in 1s");
+  await warned("trying again in 2s");
+  rmSync(at("fail"));
+  await reloaded("1");
+});
+
+test("a program that was killed with the command runs after a restart", async () => {
+  await setKeys(cli, "k/", { a: "1" });
+  const parent = temporaryFolder();
+  writeFileSync(join(parent, "hold"), "");
+  const first = watch("k/", parent);
+  await until("the program runs", () => first.runs().length === 1);
+  first.command.signal("SIGTERM");
+  expect((await first.command.ended).code).toBe(143);
+  rmSync(first.at("hold"));
+  const second = watch("k/", parent);
+  await second.reloaded("1");
+  expect(second.runs()).toEqual(["1", "1"]);
+});
+
+test("a program that cannot be run ends the command", async () => {
+  await setKeys(cli, "n/", { a: "1" });
+  const args = ["pull", "n/", temporaryFolder(), "--watch", "--", "no-such-program"];
+  expect((await cli.run(args)).code).toBe(127);
+});
+
+test("the files stay while the prefix is empty, and a deleted folder is written again", async () => {
+  await setKeys(cli, "e/", { a: "1", b: "1" });
+  const { at, files, reloaded, warned } = watch("e/");
+  await reloaded("1");
+  await setKeys(cli, "e/", { a: null, b: null });
+  await warned("waiting for keys");
+  expect(files()).toEqual({ a: "1", b: "1" });
+  await setKeys(cli, "e/", { a: "2", c: "2" });
+  await reloaded("2");
+  expect(files()).toEqual({ a: "2", c: "2" });
+  rmSync(at("files"), { recursive: true });
+  await setKeys(cli, "e/", { a: "3" });
+  await reloaded("3");
+  expect(files()).toEqual({ a: "3", c: "2" });
+});
+
+test("it waits for a cluster that is down, at its start and later, and ends by a signal", async () => {
+  await setKeys(cli, "d/", { a: "1" });
+  const early = watch("d/");
+  await early.reloaded("1");
+  const [node] = cli.cluster.members;
+  await node.kill();
+  const [late, stopped] = [watch("d/"), watch("d/")];
+  await Promise.all([late.warned("waiting: "), stopped.warned("waiting: ")]);
+  stopped.command.signal("SIGINT");
+  expect((await stopped.command.ended).code).toBe(130);
+  await early.warned("the cluster does not respond");
+  expect(early.files()).toEqual({ a: "1" });
+  node.start();
+  await eventually(() => setKeys(cli, "d/", { a: "2" }));
+  await Promise.all([early.reloaded("2"), late.reloaded("2")]);
+  await early.warned("the cluster responds again");
+});

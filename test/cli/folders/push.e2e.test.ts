@@ -1,0 +1,168 @@
+/** `quorate push` writes a folder's differences, all or nothing. */
+import { execFileSync } from "node:child_process";
+import { mkdirSync, symlinkSync, truncateSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
+import { CliFixture } from "../fixture.ts";
+import { printed } from "../run.ts";
+import { type Files, keysOf, putLock, revisionOf, setKeys, writeFiles } from "./files.ts";
+
+let cli: CliFixture;
+beforeAll(async () => {
+  cli = await CliFixture.start();
+});
+afterAll(() => cli.end());
+
+const folderOf = (files: Files) => writeFiles(join(temporaryFolder(), "source"), files);
+const push = (folder: string, prefix: string, ...more: string[]) =>
+  cli.call(["push", folder, prefix, "--yes", ...more]);
+const many = (count: number, value: string, name = "f") =>
+  Object.fromEntries(Array.from({ length: count }, (_, at) => [`${name}${at}`, value]));
+
+test("only differences are written, in one revision", async () => {
+  const before = await setKeys(cli, "diff/", { same: "1", edited: "old", stale: "1" });
+  const folder = folderOf({ same: "1", edited: "new", "sub/added": "\xff\r\n" });
+  expect(printed(await push(folder, "diff/", "--delete"))).toEqual({
+    prefix: "diff/",
+    ...{ created: 1, updated: 1, deleted: 1, skipped: 0 },
+    revision: before + 1,
+    undo: `quorate undo diff/ --to ${before}`,
+  });
+  expect(await keysOf(cli, "diff/")).toEqual({ same: "1", edited: "new", "sub/added": "\xff\r\n" });
+  const again = printed(await push(folder, "diff/", "--delete"));
+  expect(again).toMatchObject({ revision: before + 1, updated: 0, undo: null });
+});
+
+test("the question follows the preview, and a no writes nothing", async () => {
+  const args = ["push", folderOf({ a: "1" }), "asked/"];
+  expect((await cli.call(args)).code).toBe(2);
+  const declined = await cli.call(args, { answer: async () => "n" });
+  expect(declined.stderr).toMatch(/^create asked\/a\nTo push .* create 1, .*\nContinue\?/);
+  expect([declined.code, await keysOf(cli, "asked/")]).toEqual([3, {}]);
+  expect((await cli.call(args, { answer: async () => "y" })).code).toBe(0);
+  expect(await keysOf(cli, "asked/")).toEqual({ a: "1" });
+});
+
+test("a key that changes during the question stops the whole push", async () => {
+  await setKeys(cli, "race/", { a: "old", b: "old" });
+  const answer = () => setKeys(cli, "race/", { b: "theirs" }).then(() => "y");
+  const { code } = await cli.call(["push", folderOf({ a: "new", b: "new" }), "race/"], { answer });
+  expect([code, await keysOf(cli, "race/")]).toEqual([1, { a: "old", b: "theirs" }]);
+});
+
+test("the undo keeps a write to another key that came before the push's own", async () => {
+  let theirs = 0;
+  const answer = async () => {
+    theirs = await setKeys(cli, "late/", { other: "theirs" });
+    return "y";
+  };
+  const { stdout } = await cli.call(["push", folderOf({ a: "1" }), "late/"], { answer });
+  expect(JSON.parse(stdout).undo).toBe(`quorate undo late/ --to ${theirs}`);
+});
+
+test("--delete spares reserved and excluded names, locks, and the key of a folder", async () => {
+  const kept = { ".git/x": "1", "m/.quorate-y": "1", "a.bak": "1", "secrets/.env": "1", "d/": "" };
+  await setKeys(cli, "spare/", { ...kept, "gone/": "", "deep/secrets/x": "1", "../odd": "1" });
+  const lock = await putLock(cli, "spare/", 0xabc);
+  const folder = folderOf({ "d/a": "1", "x/.b.bak": "1", ".git/HEAD": "1", "secrets/new": "1" });
+  const globs = ["--exclude", "*.bak", "--exclude", "./secrets/**"];
+  expect((await push(folder, "spare/", "--delete", ...globs)).code).toBe(0);
+  expect(await keysOf(cli, "spare/")).toEqual({ ...kept, "d/a": "1", [lock]: "me" });
+});
+
+test("a file whose key belongs to a lock is skipped and named", async () => {
+  const lock = await putLock(cli, "held/", 0xabd);
+  const { code, stdout } = await push(folderOf({ a: "1", [lock]: "file" }), "held/");
+  expect([code, await keysOf(cli, "held/")]).toEqual([6, { a: "1", [lock]: "me" }]);
+  expect(stdout).toContain(`{"key":"held/${lock}","action":"skip","reason":"lock"}`);
+});
+
+const sparse = (bytes: number) => (path: string) => {
+  writeFiles(join(path, ".."), { odd: "" });
+  truncateSync(path, bytes);
+};
+
+test.for([
+  ["a FIFO", (path) => execFileSync("mkfifo", [path]), "is a FIFO"],
+  ["a dangling link", (path) => symlinkSync("nothing", path), "no such file"],
+  ["a link to itself", (path) => symlinkSync("odd", path), "too many symbolic links"],
+  ["a link to its own folder", (path) => symlinkSync(".", path), "is a link loop"],
+  ["a link to a folder with a longer name", (path) => symlinkSync("../source2", path), "leaves"],
+  ["a link into .git", (path) => symlinkSync(".git/config", path), "is a link into .git"],
+  ["a file over the cluster's limit", sparse(1_600_000), "is too large"],
+  ["a file over any limit", sparse(2 ** 40), "is too large"],
+])("%s stops a push until it is excluded", async ([, make, problem]) => {
+  const folder = folderOf({ a: problem, ".git/config": "secret" });
+  mkdirSync(`${folder}2`);
+  make(join(folder, "odd"));
+  const before = await setKeys(cli, "odd/", { a: "old", odd: "kept" });
+  for (const flag of ["--yes", "--dry-run", "--no-atomic"]) {
+    const { code, stderr } = await push(folder, "odd/", "--delete", flag);
+    expect([code, await revisionOf(cli)]).toEqual([3, before]);
+    expect(stderr).toMatch(new RegExp(`source/odd.*${problem}`));
+  }
+  expect((await push(folder, "odd/", "--delete", "--exclude", "odd")).code).toBe(0);
+  expect(await keysOf(cli, "odd/")).toEqual({ a: problem, odd: "kept" });
+});
+
+test("links within the folder are followed, also into an excluded folder", async () => {
+  const folder = folderOf({ "..2026/app.conf": "1" });
+  symlinkSync("..2026", join(folder, "..data"));
+  symlinkSync("..data/app.conf", join(folder, "app.conf"));
+  symlinkSync(folder, `${folder}-link`);
+  expect((await push(`${folder}-link`, "links/", "--exclude", "..*")).code).toBe(0);
+  expect(await keysOf(cli, "links/")).toEqual({ "app.conf": "1" });
+});
+
+test("a folder that is missing or has no files deletes nothing", async () => {
+  const before = await setKeys(cli, "kept/", { a: "1" });
+  const empty = folderOf({ ".git/HEAD": "1" });
+  for (const folder of [empty, join(empty, "missing"), join(empty, ".git/HEAD")]) {
+    expect((await push(folder, "kept/", "--delete")).code).toBe(3);
+  }
+  expect((await push("", "kept/", "--delete")).code).toBe(2);
+  expect((await push(empty, "kept", "--delete")).code).toBe(2);
+  expect((await push(empty, "kept/", "--exclude", "")).code).toBe(2);
+  expect(await revisionOf(cli)).toBe(before);
+});
+
+test.for([
+  ["128 changes", many(128, "1"), true],
+  ["129 changes", many(129, "1"), false],
+  ["5.9 MiB", many(6, "x".repeat(1_030_000)), true],
+  ["6 MiB", many(6, "x".repeat(1024 * 1024)), false],
+])("%s are one transaction or need --no-atomic", async ([name, files, fits]) => {
+  const [folder, prefix, before] = [folderOf(files), `${name}/`, await revisionOf(cli)];
+  const { code } = await push(folder, prefix);
+  expect([code, await revisionOf(cli)]).toEqual(fits ? [0, before + 1] : [3, before]);
+  expect((await push(folder, prefix, "--no-atomic")).code).toBe(0);
+  expect(await keysOf(cli, prefix)).toEqual(files);
+});
+
+test("--no-atomic deletes last, and prints the undo if it stops halfway", async () => {
+  await setKeys(cli, "half/", { "a-stale": "1", z: "old" });
+  let before = 0;
+  const answer = async () => {
+    before = await setKeys(cli, "half/", { "a-stale": "theirs" });
+    return "y";
+  };
+  const args = ["push", folderOf({ ...many(127, "1"), z: "new" }), "half/", "--delete"];
+  const { code, stderr } = await cli.call([...args, "--no-atomic"], { answer });
+  expect(code).toBe(6);
+  expect(stderr).toContain(
+    `after 128 keys: run it again, or undo it: quorate undo half/ --to ${before}`,
+  );
+  expect(await keysOf(cli, "half/")).toMatchObject({ "a-stale": "theirs", z: "new" });
+});
+
+test("a quota is checked first, and counts deletes only in the same transaction", async () => {
+  await setKeys(cli, "quota/", many(100, "1", "old"));
+  await cli.call(["quota", "set", "quota/", "--keys", "100"]);
+  const before = await revisionOf(cli);
+  const refused = await push(folderOf(many(100, "1")), "quota/", "--delete", "--no-atomic");
+  expect([refused.code, await revisionOf(cli)]).toEqual([3, before]);
+  expect(refused.stderr).toContain("its quota is 100");
+  expect((await push(folderOf(many(20, "1")), "quota/", "--delete")).code).toBe(0);
+  expect(await keysOf(cli, "quota/")).toEqual(many(20, "1"));
+});
