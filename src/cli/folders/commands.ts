@@ -11,14 +11,14 @@ import { undoCommand } from "../undo/command-line.ts";
 import type { PullFlags } from "./pull.ts";
 import type { PushFlags } from "./push.ts";
 
-const EXCLUSIONS = `A glob without a slash matches a name at any depth, and one with a slash matches from the folder.
+const EXCLUSIONS = `
+A glob without a slash matches a name at any depth, and one with a slash matches from the folder.
 Excluded names, .git, names that begin with .quorate, and the keys of locks are never written or
 deleted.`;
 
 const PUSH_NOTES = `
 Each file becomes a key: the prefix, and then its path. Only differences are written, in one
 transaction of up to 128 changes and nearly 6 MiB.
-
 ${EXCLUSIONS}
 
 Examples:
@@ -31,7 +31,6 @@ changed; 4 outcome unknown; 6 a file was skipped, or --no-atomic stopped halfway
 const PULL_NOTES = `
 Each key becomes a file, and each changed file is replaced by a rename. The program runs when the
 folder holds one whole revision that it has not yet accepted. If it fails, the next pull repeats it.
-
 ${EXCLUSIONS}
 
 Examples:
@@ -117,6 +116,6 @@ function prefixArgument(): Argument {
 
 function excludeOption(): Option {
   return new Option("--exclude <glob>", "leave matching names alone; repeat it for more").argParser(
-    (glob, earlier: readonly string[] = []) => [...earlier, readName(glob)],
+    (glob, earlier?: readonly string[]) => [...(earlier ?? []), readName(glob)],
   );
 }

@@ -7,7 +7,7 @@ import { JSON_BODY_BYTES_MAX } from "../../http/limits.ts";
 const PART_BYTES_MAX = 1024 * 1024;
 
 /** A node accepts a single value even if its base64 exceeds the limit of a body. */
-export function fitsOneTransaction(steps: readonly Step[]): boolean {
+function fitsOneTransaction(steps: readonly Step[]): boolean {
   if (steps.length <= 1) return true;
   if (steps.length > TXN_LENGTH_MAX || bytesOf(steps) > JSON_BODY_BYTES_MAX) return false;
   return JSON.stringify(transactionOf(steps)).length <= JSON_BODY_BYTES_MAX;

@@ -40,7 +40,7 @@ test("after any revisions, a new comparison finds nothing to do", async () => {
   await fc.assert(property, { seed: 1, numRuns: sized(60, 600) });
 });
 
-test("the calls of the file system for one change do not depend on the number of keys", async () => {
+test("the file operations for one change do not depend on the number of keys", async () => {
   const callsWith = async (count: number): Promise<number[]> => {
     const folder = new Folder(temporaryFolder());
     const keys = new Map(Array.from({ length: count }, (_, at) => [`dir/f${at}`, "1"]));

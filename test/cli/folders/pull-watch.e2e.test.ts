@@ -1,4 +1,4 @@
-/** `quorate pull --watch` keeps a folder current through failures of its program and the cluster. */
+/** `quorate pull --watch` outlasts failures of its program and of the cluster. */
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -102,7 +102,7 @@ test("a program that cannot be run ends the command", async () => {
   expect((await cli.run(args)).code).toBe(127);
 });
 
-test("the files stay while the prefix is empty, and a deleted folder is written again", async () => {
+test("an empty prefix keeps the files, and a deleted folder is written again", async () => {
   await setKeys(cli, "e/", { a: "1", b: "1" });
   const { at, files, reloaded, warned } = watch("e/");
   await reloaded("1");
@@ -118,7 +118,7 @@ test("the files stay while the prefix is empty, and a deleted folder is written 
   expect(files()).toEqual({ a: "3", c: "2" });
 });
 
-test("it waits for a cluster that is down, at its start and later, and ends by a signal", async () => {
+test("it waits for a cluster that is down, at its start and later", async () => {
   await setKeys(cli, "d/", { a: "1" });
   const early = watch("d/");
   await early.reloaded("1");

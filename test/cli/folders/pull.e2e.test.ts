@@ -81,7 +81,7 @@ test("an obstacle is skipped, or removed by --delete, but a link is never follow
   expect(filesOf(outside)).toEqual({ file: "theirs", stale: "theirs" });
 });
 
-test("--dry-run lists what --delete removes, which spares reserved and excluded names", async () => {
+test("--dry-run lists what --delete removes, but not reserved or excluded names", async () => {
   const lock = await putLock(cli, "del/", 0xbcd);
   const kept = { ".git/HEAD": "1", "old/a.local": "1", ".quorate-notes": "1", [lock]: "mine" };
   const all = { ...kept, a: "0", "old/stale": "1", "gone/x/y": "1" };
@@ -90,7 +90,7 @@ test("--dry-run lists what --delete removes, which spares reserved and excluded 
   const flags = ["--delete", "--exclude", "*.local"];
   const { stdout } = await pull("del/", folder, ...flags, "--dry-run", "--", "false");
   const changes = jsonLines(stdout).slice(0, -1);
-  expect(changes.map(({ action, file }) => `${action} ${file}`).sort()).toEqual([
+  expect(changes.map(({ action, file }) => [action, file].join(" ")).sort()).toEqual([
     `delete ${folder}/gone/x/y`,
     `delete ${folder}/old/stale`,
     `update ${folder}/a`,

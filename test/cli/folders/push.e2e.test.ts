@@ -25,7 +25,10 @@ test("only differences are written, in one revision", async () => {
   const folder = folderOf({ same: "1", edited: "new", "sub/added": "\xff\r\n" });
   expect(printed(await push(folder, "diff/", "--delete"))).toEqual({
     prefix: "diff/",
-    ...{ created: 1, updated: 1, deleted: 1, skipped: 0 },
+    created: 1,
+    updated: 1,
+    deleted: 1,
+    skipped: 0,
     revision: before + 1,
     undo: `quorate undo diff/ --to ${before}`,
   });
@@ -83,7 +86,7 @@ const sparse = (bytes: number) => (path: string) => {
   truncateSync(path, bytes);
 };
 
-test.for([
+test.for<[string, (path: string) => unknown, string]>([
   ["a FIFO", (path) => execFileSync("mkfifo", [path]), "is a FIFO"],
   ["a dangling link", (path) => symlinkSync("nothing", path), "no such file"],
   ["a link to itself", (path) => symlinkSync("odd", path), "too many symbolic links"],
@@ -127,7 +130,7 @@ test("a folder that is missing or has no files deletes nothing", async () => {
   expect(await revisionOf(cli)).toBe(before);
 });
 
-test.for([
+test.for<[string, Files, boolean]>([
   ["128 changes", many(128, "1"), true],
   ["129 changes", many(129, "1"), false],
   ["5.9 MiB", many(6, "x".repeat(1_030_000)), true],

@@ -16,10 +16,9 @@ afterAll(() => cli.end());
 
 /** Few segments, so that files, folders and keys meet. */
 const common = fc.constantFrom("a", "b", "a-b", "ff");
-const unusual = fc.constantFrom(
-  ...["A", " ", "-x", "a%2Fb", "a\\b", "*", "two\nlines", "..x", "\xff", ".git", ".GIT"],
-  ...[".quorate-x", "n".repeat(255), bytesOf("caf\u00e9"), bytesOf("cafe\u0301")],
-);
+const UNUSUAL = ["A", " ", "-x", "a%2Fb", "a\\b", "*", "two\nlines", "..x", "n".repeat(255)];
+const NOT_ASCII = ["\xff", bytesOf("caf\u00e9"), bytesOf("cafe\u0301")];
+const unusual = fc.constantFrom(...UNUSUAL, ...NOT_ASCII, ".git", ".GIT", ".quorate-x");
 const segment = fc.oneof({ arbitrary: common, weight: 3 }, unusual);
 const keySegment = fc.oneof(
   { arbitrary: segment, weight: 5 },
