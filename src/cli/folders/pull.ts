@@ -60,7 +60,7 @@ export async function preparePull(
 
 export function noFilesText({ prefix, folder }: Pull): string {
   const name = JSON.stringify(textOfName(prefix));
-  return `no key under ${name} can be a file, so ${folder.display("")} is left as it is`;
+  return `there are no keys to pull under ${name}, so ${folder.display("")} is left as it is`;
 }
 
 /** Returns the exit code. Rejects with CommandError, Interrupted or QuorateError. */
