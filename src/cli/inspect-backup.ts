@@ -1,6 +1,7 @@
 /** `quorate inspect` for a backup: reads all of it, and prints a summary. */
 import { closeSync, openSync, readSync, statSync } from "node:fs";
 import { isS3 } from "../backup/targets/open-target.ts";
+import { refuseOtherFiles } from "../backup/reading/backup-bytes.ts";
 import { readStore } from "../backup/reading/read-store.ts";
 import { isDamage } from "../backup/reading/replay.ts";
 import { reasonOf } from "../backup/targets/target.ts";
@@ -12,7 +13,10 @@ import { formatLocalTime } from "./times.ts";
 import { pluralize } from "./units.ts";
 import { oneLine } from "../lib/text.ts";
 
-/** Whether the file starts like a backup, or like an encrypted one. */
+/**
+ * Whether the file starts like a backup, or like an encrypted one. Throws OperatorError for a file
+ * that is easily mistaken for one.
+ */
 export function isBackupFile(path: string): boolean {
   if (isS3(path)) return true;
   if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true) return false;
@@ -20,6 +24,7 @@ export function isBackupFile(path: string): boolean {
   const file = openSync(path, "r");
   readSync(file, start);
   closeSync(file);
+  refuseOtherFiles(start, path);
   return ["QSNP", "age-", "----"].includes(start.toString("latin1"));
 }
 

@@ -1,4 +1,5 @@
 /** Writes large output to standard output, or to a file that appears only when it is durable. */
+import { fstatSync, lstatSync, statSync } from "node:fs";
 import { open, rename, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { syncDirectory } from "../lib/files.nodejs.ts";
@@ -6,6 +7,21 @@ import { describeFsError } from "../core/storage/files.nodejs.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
 export type WriteChunk = (chunk: Uint8Array) => Promise<void>;
+
+const STDOUT = 1;
+
+/** Whether a command's report would end up in the data that it writes to this path. */
+export function isStandardOutput(file: string): boolean {
+  if (["/dev/stdout", "/dev/fd/1"].includes(file)) return true;
+  try {
+    // A regular file is replaced, and a device such as /dev/null keeps nothing.
+    if (lstatSync(file).isFile()) return false;
+    const [target, output] = [statSync(file), fstatSync(STDOUT)];
+    return !target.isCharacterDevice() && target.dev === output.dev && target.ino === output.ino;
+  } catch {
+    return false; // The path is new, or writing to it will report the error.
+  }
+}
 
 /**
  * Writes a temporary file, and renames it. A pipe or a device is written directly, as the rename

@@ -2,9 +2,10 @@
 import { execFile } from "node:child_process";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
+import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { contentOf } from "../service/backup-helpers.ts";
 import { keyFor } from "../service/lab.ts";
@@ -23,6 +24,12 @@ afterAll(() => fixture.end());
 async function put(key: string, value: string): Promise<number> {
   return Number(printed(await fixture.call(["put", key, value]))["revision"]);
 }
+
+test("etcd-snapshot refuses to write its file and its report to one stream", async () => {
+  const result = await quorate(["etcd-snapshot", "/dev/fd/1", temporaryFolder()]);
+  const stderr = expect.stringContaining("cannot write the snapshot to standard output");
+  expect(result).toMatchObject({ code: 2, stdout: "", stderr });
+});
 
 describe("backup", () => {
   test("prints JSON in a pipe, and writes a file that only its owner can read", async () => {
@@ -71,6 +78,39 @@ describe("backup", () => {
     const shown = await fixture.run(["backup", "-"], { terminal: true });
     expect(shown).toMatchObject({ code: 2, stdout: "" });
   });
+
+  test.each([
+    "/dev/fd/1 | cat > b",
+    "/dev/fd/1 > b",
+    "/dev/fd/3 3>&1 | cat > b",
+    "link | cat > b",
+    "b > b",
+  ])("backup %s writes nothing after the backup", async (words) => {
+    const cwd = temporaryFolder();
+    symlinkSync("/dev/fd/1", join(cwd, "link"));
+    const env = { ...process.env, QUORATE_ENDPOINTS: fixture.endpoints };
+    const script = `set -o pipefail; "$0" "$1" backup ${words}`;
+    await run("bash", ["-c", script, process.execPath, PROGRAM], { cwd, env });
+    expect(await inProcess(["inspect", join(cwd, "b")])).toMatchObject({ code: 0, stderr: "" });
+  });
+
+  test.each([
+    ["gzip", gzipSync("a backup")],
+    ["zstd", Buffer.from("28b52ffd0000", "hex")],
+    ["xz", Buffer.from("fd377a585a00", "hex")],
+    ["bzip2", Buffer.from("BZh91AY&SY")],
+  ])(
+    "commands that read a backup recognize one that is compressed with %s",
+    async (name, bytes) => {
+      const file = join(temporaryFolder(), "b");
+      writeFileSync(file, bytes);
+      const stderr = expect.stringContaining(`${file} is compressed with ${name}: decompress it`);
+      for (const words of ["inspect", "du --file", "restore --dry-run", "history key --from"]) {
+        const result = await fixture.call([...words.split(" "), file]);
+        expect(result, words).toMatchObject({ code: 3, stderr });
+      }
+    },
+  );
 
   test("writes into a named pipe without replacing it", async () => {
     const pipe = join(temporaryFolder(), "pipe");

@@ -8,13 +8,21 @@ import { OperatorError } from "../../lib/operator-error.ts";
 
 /** Files that are easily mistaken for a backup, by their first bytes in hexadecimal. */
 const MISTAKEN_FORMATS: readonly (readonly [start: RegExp, advice: string])[] = [
-  [/^1f8b08/, "compressed with gzip: pipe it through zcat into `quorate restore -`"],
+  [/^1f8b08/, compressedWith("gzip", "zcat")],
+  [/^28b52ffd/, compressedWith("zstd", "zstdcat")],
+  [/^fd377a58/, compressedWith("xz", "xzcat")],
+  [/^425a68/, compressedWith("bzip2", "bzcat")],
   [
     /^(efbbbf)?(0d|0a)*2d2d2d2d2d424547494e20414745/,
     "an armored file of age: pipe `age --decrypt --identity KEY FILE` into `quorate restore -`",
   ],
   [/^7b22/, "JSON: it may be an error response, an export, or base64 from etcd's JSON gateway"],
 ];
+
+function compressedWith(format: string, reader: string): string {
+  const advice = `decompress it, or pipe it through ${reader} into \`quorate restore -\``;
+  return `compressed with ${format}: ${advice}`;
+}
 
 /** Rejects with MalformedError for a damaged backup, and OperatorError for another kind of file. */
 export async function decodeBackup(
@@ -42,7 +50,8 @@ export async function decodeBackup(
   return { meta, store };
 }
 
-function refuseOtherFiles(first: Buffer, file: string): void {
+/** Throws OperatorError if the first bytes are those of a file that is mistaken for a backup. */
+export function refuseOtherFiles(first: Buffer, file: string): void {
   const start = first.toString("hex", 0, 32);
   const [, advice] = MISTAKEN_FORMATS.find(([pattern]) => pattern.test(start)) ?? [];
   if (advice !== undefined) throw new OperatorError(`${file} is ${advice}`);

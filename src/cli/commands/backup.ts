@@ -5,7 +5,12 @@
 import type { Command } from "commander";
 import { CommandError, EXIT, EXIT_CODES, interruptible } from "../exit.ts";
 import type { Output } from "../output.ts";
-import { type WriteChunk, writeOutputFile, writeStandardOutput } from "../output-file.ts";
+import {
+  isStandardOutput,
+  type WriteChunk,
+  writeOutputFile,
+  writeStandardOutput,
+} from "../output-file.ts";
 import { Progress } from "../progress.ts";
 import {
   type CommonOptions,
@@ -43,7 +48,7 @@ export function addBackupCommand(program: Command): void {
           `saving a backup to a file named ${file}; to list or verify backups, see quorate inspect`,
         );
       }
-      const isStdout = file === "-" || file === "/dev/stdout";
+      const isStdout = file === "-" || isStandardOutput(file);
       if (isStdout && process.stdout.isTTY) {
         const text = "cannot write a backup to a terminal: specify a file, or use a pipe";
         throw new CommandError(text, EXIT.usage);

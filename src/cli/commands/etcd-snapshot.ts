@@ -1,10 +1,10 @@
 /** `quorate etcd-snapshot`: writes an etcd snapshot from the data of stopped members. */
 import type { Command } from "commander";
-import { interruptible } from "../exit.ts";
+import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { outputOption } from "../global-options.ts";
 import { runOffline } from "../offline-command.ts";
 import type { Output, OutputFlags } from "../output.ts";
-import { type WriteChunk, writeOutputFile } from "../output-file.ts";
+import { isStandardOutput, type WriteChunk, writeOutputFile } from "../output-file.ts";
 import { Progress } from "../progress.ts";
 import { warn } from "../session.ts";
 import { pluralize, formatSize } from "../units.ts";
@@ -31,6 +31,10 @@ export function addEtcdSnapshotCommand(program: Command): void {
     .addOption(outputOption())
     .addHelpText("after", NOTES)
     .action((file: string, dataDirs: string[], flags: OutputFlags) => {
+      if (isStandardOutput(file)) {
+        const text = "cannot write the snapshot to standard output, which gets the report";
+        throw new CommandError(`${text}: specify a file`, EXIT.usage);
+      }
       return runOffline(flags, (output) => saveSnapshot(file, dataDirs, output));
     });
 }
