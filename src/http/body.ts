@@ -167,9 +167,9 @@ function checkWhole(headers: IncomingHttpHeaders, { length }: Buffer): void {
 }
 
 function wrongType(types: readonly string[]): HttpError {
-  const how = types.includes("application/json") ? " (curl --json)" : "";
-  const text = `send a body of type ${types.join(" or ")}, in UTF-8${how}`;
-  return new HttpError("UNSUPPORTED_MEDIA_TYPE", text);
+  const text = `send a body of type ${types.join(" or ")}, in UTF-8`;
+  const raw = types.some(isRaw) ? ", or curl -T FILE to store a value as it is" : "";
+  return new HttpError("UNSUPPORTED_MEDIA_TYPE", `${text} (curl --json${raw})`);
 }
 
 /** The received bytes. Throws the error if the body was not received. */

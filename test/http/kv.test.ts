@@ -133,6 +133,23 @@ describe("writing", () => {
     }
   });
 
+  test.each(["PUT", "POST"])("a %s by curl -d fails with a hint to use -T", async (method) => {
+    const headers = { "content-type": "application/x-www-form-urlencoded" };
+    const reply = await site.send(path, { method, headers, body: Buffer.from("blue") });
+    expect(errorIn(reply)).toMatchObject({
+      code: "UNSUPPORTED_MEDIA_TYPE",
+      error: expect.stringContaining("curl -T"),
+    });
+  });
+
+  test("ttl=keep creates a missing key without a TTL, unless If-Match forbids that", async () => {
+    const request = { method: "PUT", body: Buffer.from("blue") };
+    const guarded = { ...request, headers: { "if-match": "*" } };
+    expect((await site.send(`${path}?ttl=keep`, guarded)).status).toBe(412);
+    expect((await site.send(`${path}?ttl=keep`, request)).status).toBe(201);
+    expect(await bodyOf(site.send(path))).not.toHaveProperty("ttl_ms");
+  });
+
   test("an empty raw body stores an empty value", async () => {
     expect((await putBytes("", "application/octet-stream")).status).toBe(201);
     expect(await bodyOf(site.send(path))).toMatchObject({ value: "", version: 1 });

@@ -72,7 +72,10 @@ function addPut(program: Command): void {
       new Option("--ttl <time>", "time to live, such as 30s").argParser(readTtl).conflicts("lease"),
     )
     .addOption(
-      new Option("--keep-ttl", "keep the key's time to live or lease").conflicts(["ttl", "lease"]),
+      new Option(
+        "--keep-ttl",
+        "keep the key's time to live or lease; a new key gets none",
+      ).conflicts(["ttl", "lease"]),
     )
     .option("--lease <id>", "attach the key to this lease", readLeaseId)
     .option(

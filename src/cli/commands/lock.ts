@@ -39,9 +39,12 @@ The program gets these variables to guard its writes with (quorate txn --help ha
 The lock is held until the program exits. After a signal, it is held until the processes that the
 program has started have exited too. If the lock may be lost, they all get SIGTERM, then SIGKILL.
 
+--wait 0s skips a program only while another host holds the lock. To run a scheduled job on one
+host, hold the lock for longer than the hosts' start times differ, as in the second example.
+
 Examples:
   quorate lock deploy -- ./deploy.sh --now
-  quorate lock nightly --wait 0s --ttl 1m -- ./backup.sh
+  quorate lock nightly --wait 0s --ttl 1m -- sh -c './backup.sh && sleep 60'
   quorate lock scheduler --wait forever -- ./scheduler
   quorate lock list
 
