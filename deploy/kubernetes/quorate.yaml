@@ -164,7 +164,10 @@ spec:
       volumes:
         - { name: tmp, emptyDir: {} }
   volumeClaimTemplates:
-    - metadata:
+    # The API server adds the type if it is missing, which Argo CD can report as a difference.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]

@@ -239,6 +239,13 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
     expect(stdout).not.toMatch(/helm\.sh\/hook|command:|initContainers|exec:/);
   });
 
+  test("the claim's template has the type that the API server would add", () => {
+    const { volumeClaimTemplates } = render({})("StatefulSet").spec;
+    expect(volumeClaimTemplates).toMatchObject([
+      { apiVersion: "v1", kind: "PersistentVolumeClaim" },
+    ]);
+  });
+
   test.each([{ replicaCount: 5 }, { tls: { enabled: true } }])(
     "changing the values to %j alters the immutable volumeClaimTemplates",
     (values) => {

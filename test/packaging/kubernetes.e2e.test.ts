@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { parseAllDocuments } from "yaml";
 import openapi from "../../docs/openapi.json" with { type: "json" };
 import { settingsByFlag, variableOf } from "../../src/server/config/settings.ts";
 import { configWith } from "../server/config/configuration.ts";
@@ -39,6 +40,12 @@ test.each(["quorate-0", "quorate-1", "quorate-2"])("%s bootstraps a three-node c
     peerUrl: `http://${pod}.quorate-nodes:5001`,
   });
   expect(config.initialCluster?.size).toBe(3);
+});
+
+test("the claim's template has the type that the API server would add", () => {
+  const objects = parseAllDocuments(text).map((document) => document.toJS());
+  const { volumeClaimTemplates } = objects.find(({ kind }) => kind === "StatefulSet").spec;
+  expect(volumeClaimTemplates).toMatchObject([{ apiVersion: "v1", kind: "PersistentVolumeClaim" }]);
 });
 
 test("every QUORATE_ variable names a setting", () => {

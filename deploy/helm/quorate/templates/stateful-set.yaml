@@ -166,7 +166,10 @@ spec:
         - {{ toJson . }}
         {{- end }}
   volumeClaimTemplates:
-    - metadata:
+    # The API server adds the type if it is missing, which Argo CD can report as a difference.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
         # checks.yaml compares these with the values. Kubernetes also refuses to change them,
         # which protects a release that is deployed with `helm template`.
