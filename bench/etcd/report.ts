@@ -59,8 +59,10 @@ function ratioText(result: Result, figure: Figure, other: Server = "etcd"): stri
   const ratios = ratiosOf(result, figure, other);
   const middle = ratios[medianRoundOf(result, figure)];
   const [least, most] = [Math.min(...ratios), Math.max(...ratios)];
-  // A second decimal is shown only if the rounds agree that closely, or the ratio is small.
-  const digits = most - least < 0.1 || middle < 0.3 ? 2 : 1;
+  // Near 1, a single decimal would hide which server is ahead.
+  const isNearOne = [least, middle, most].some((ratio) => Math.abs(ratio - 1) < 0.15);
+  // Elsewhere, a second one is shown only if the rounds agree that closely, or the ratio is small.
+  const digits = isNearOne || most - least < 0.1 || middle < 0.3 ? 2 : 1;
   return `${middle.toFixed(digits)} (${least.toFixed(digits)} to ${most.toFixed(digits)})`;
 }
 

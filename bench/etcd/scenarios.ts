@@ -10,8 +10,8 @@ const OBJECTS = Number(process.env["OBJECTS"] ?? 20_000);
 const LARGE_OBJECTS = Number(process.env["LARGE_OBJECTS"] ?? 150_000);
 export const KEYS = Number(process.env["KEYS"] ?? 1_000_000);
 export const KEYS_SECONDS = Number(process.env["KEYS_SECONDS"] ?? 60);
-/** At 20 puts a second, a shorter load has too few events for a p99. */
-const WATCH_SECONDS = Math.max(SECONDS, 5);
+/** A p99 needs at least 1,000 puts. At 20 a second, this gives about 1,200. */
+const WATCH_SECONDS = Math.max(SECONDS, 60);
 
 export type Figure =
   | "rate"

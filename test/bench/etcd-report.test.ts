@@ -64,6 +64,15 @@ test("all columns of a row come from the round with the median ratio to etcd", (
   ]);
 });
 
+test.each([
+  [[800, 955, 1_300], "0.95 (0.80 to 1.30)"],
+  [[500, 700, 960], "0.70 (0.50 to 0.96)"],
+  [[1_040, 1_500, 1_900], "1.50 (1.04 to 1.90)"],
+])("the rates %j against 1,000 have two decimals, because one is near 1", (rates, ratio) => {
+  const [row] = rowsOf(tablesOf(postResults(rates, [1_000, 1_000, 1_000])));
+  expect(row).toContain(`|${ratio}|`);
+});
+
 test("of two middle rounds, the table and the goals use the worse one for Quorate", () => {
   const results = postResults([40, 24, 5, 16], [10, 20, 10, 10]);
   expect(rowsOf(tablesOf(results))).toEqual([
