@@ -15,7 +15,7 @@ import { OperatorError } from "../lib/operator-error.ts";
 import type { HistoryQuery, HistorySource } from "./history-sources.ts";
 import { warn } from "./session.ts";
 import { type PointInTime, withLocalTimes } from "./times.ts";
-import type { Change } from "./commands/watch.ts";
+import type { Change } from "./change-output.ts";
 
 interface Moment {
   readonly revision: number;

@@ -4,7 +4,7 @@ import type { HistoryQuery, HistorySource } from "./history-sources.ts";
 import { displayKey, type Output } from "./output.ts";
 import { warnIfEmpty } from "./session.ts";
 import { formatLocalTime } from "./times.ts";
-import { type Change, formatChange } from "./commands/watch.ts";
+import { type Change, formatChange } from "./change-output.ts";
 
 interface HistoryOptions extends HistoryQuery {
   readonly limit?: number;

@@ -5,7 +5,7 @@ import { CommandError, EXIT } from "./exit.ts";
 import { historyAt, timesOf } from "./history.ts";
 import { type Session, warn } from "./session.ts";
 import type { PointInTime } from "./times.ts";
-import type { Change } from "./commands/watch.ts";
+import type { Change } from "./change-output.ts";
 
 export interface HistoryQuery {
   readonly key: string | undefined;

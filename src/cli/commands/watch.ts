@@ -1,28 +1,14 @@
 /** `quorate watch`: prints changes as they happen, or runs a program for each of them. */
 import { Argument, type Command, Option } from "commander";
-import type {
-  GoneEvent,
-  PutEvent,
-  WatchEvent,
-  WatchEventKind,
-  WatchOptions,
-} from "../../client/index.ts";
+import type { WatchEvent, WatchEventKind, WatchOptions } from "../../client/index.ts";
+import { type Change, formatChange } from "../change-output.ts";
 import { runProgram, splitAtDashes } from "../run-program.ts";
-import {
-  type Colour,
-  truncate,
-  entryToJson,
-  keyToJson,
-  type Output,
-  displayKey,
-  displayValue,
-  decodeUtf8,
-  valueToJson,
-} from "../output.ts";
+import { type Output, decodeUtf8 } from "../output.ts";
 import { CommandError, EXIT, EXIT_CODES, interruptible } from "../exit.ts";
 import { readEventKinds, readName, integerParser } from "../argument-parsers.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "../session.ts";
-import { oneLine } from "../../lib/text.ts";
+
+export { type Change, lacksPrevious } from "../change-output.ts";
 
 interface WatchFlags extends CommonOptions {
   readonly prefix?: string;
@@ -32,24 +18,8 @@ interface WatchFlags extends CommonOptions {
   readonly prev?: boolean;
 }
 
-export type Change = PutEvent | GoneEvent;
-
-interface ChangeFormat {
-  readonly output: Output;
-  readonly previous: boolean;
-  /** Leaves the new value out of the table. */
-  readonly hidesValue?: boolean;
-}
-
 /** Linux limits an environment variable, including its name, to 128 KiB. */
 const VARIABLE_BYTES_MAX = 100_000;
-const REVISION_WIDTH = 8;
-const EVENT_WIDTH = 6;
-const COLOURS: Readonly<Record<WatchEventKind, Colour>> = {
-  put: "green",
-  delete: "red",
-  expire: "yellow",
-};
 
 const RESET =
   "changes were missed because of a restore, a compaction or an outage: listing the current keys";
@@ -149,46 +119,6 @@ function print(event: WatchEvent, output: Output, { previous = false }: WatchOpt
   } else if (event.type !== "progress" && output.format === "json") {
     output.print("", { event: event.type, revision: event.revision });
   }
-}
-
-/** A change in each output format. The text is escaped. */
-export function formatChange(event: Change, options: ChangeFormat) {
-  const { previous } = options;
-  const values = [event.type === "put" ? event : null, ...(previous ? [event.previous] : [])];
-  const texts = values.map((entry) => entry && displayValue(entry.bytes));
-  const raw = [event.revision, event.type, event.key, ...texts];
-  return { text: textOf(event, options), data: dataOf(event, previous), raw };
-}
-
-/** Whether the key existed before the change, but the event does not include that value. */
-export function lacksPrevious(event: Change): boolean {
-  const isCreation = event.type === "put" && event.version === 1;
-  return event.previous === null && !isCreation;
-}
-
-function textOf(event: Change, { output, previous, hidesValue = false }: ChangeFormat): string {
-  const { type, revision } = event;
-  const key = displayKey(event);
-  const value =
-    event.type === "put" && !hidesValue ? `  ${truncate(displayValue(event.bytes))}` : "";
-  const before = previous && event.previous ? truncate(displayValue(event.previous.bytes)) : null;
-  const was = lacksPrevious(event)
-    ? "the previous value is unknown"
-    : `it was ${before ?? "absent"}`;
-  const at = String(revision).padStart(REVISION_WIDTH);
-  const kind = output.colourize(COLOURS[type], type.padEnd(EVENT_WIDTH));
-  return `${at}  ${kind}  ${oneLine(`${key}${value}`)}${previous ? oneLine(`  (${was})`) : ""}`;
-}
-
-function dataOf(event: Change, withPrevious: boolean) {
-  const { type, revision, previous } = event;
-  return {
-    event: type,
-    ...keyToJson(event),
-    ...(event.type === "put" && { ...valueToJson(event.bytes), version: event.version }),
-    revision,
-    ...(withPrevious && { prev: previous === null ? null : entryToJson(previous) }),
-  };
 }
 
 function environmentOf(event: Change, { environment, warn }: Session) {
