@@ -40,13 +40,8 @@ import { StorageError } from "../core/storage/storage-error.ts";
 import type { WalOptions } from "../core/storage/wal.ts";
 import { openAuditLog } from "./audit-log.ts";
 import type { Context } from "./context.ts";
-import {
-  beginRecovery,
-  endRecovery,
-  recordMembership,
-  reportOpenedData,
-  openPeerRegistry,
-} from "./damage.ts";
+import { beginRecovery, endRecovery, reportOpenedData } from "./damage.ts";
+import { openPeerRegistry, recordMembership } from "./member-records.ts";
 import type { NodeComponents } from "./components.ts";
 import { createPeerTransport, type PeerEvents } from "./peer-transport.ts";
 import { roleChangeMessage, membershipMessage, snapshotMessage } from "./status-messages.ts";

@@ -14,6 +14,7 @@ import { classifyNodeFiles } from "../../../src/server/bootstrap/directory/file-
 import { loadOrCreateIdentity } from "../../../src/server/bootstrap/load-identity.ts";
 import { LocalIdentity } from "../../../src/server/bootstrap/local-identity.ts";
 import * as damage from "../../../src/server/damage.ts";
+import { openPeerRegistry, recordMembership } from "../../../src/server/member-records.ts";
 import { OPTIONS } from "../../core/repair/cluster.ts";
 import { Prng } from "../../support/prng.ts";
 import { SimDisk } from "../../verify/sim/disk.ts";
@@ -185,7 +186,7 @@ export class Machine {
     const generation = this.#generation;
     const run = (action) => this.#run(action, generation);
     const self = new LocalIdentity(await this.#identity(), urlOf(id));
-    const peerRegistry = await damage.openPeerRegistry(disk, log);
+    const peerRegistry = await openPeerRegistry(disk, log);
     Object.assign(this, { self, peerRegistry, store: new KvStore() });
     const network = site.networkOf(self.cluster);
     const presents = () => {
@@ -228,7 +229,7 @@ export class Machine {
       snapshots: { entries: 1e6, logBytes: 1e6, trailingEntries: 3 },
       segmentBytesMax: 1e6,
       onSnapshot: () => {},
-      onConfiguration: (now) => damage.recordMembership(this, now),
+      onConfiguration: (now) => recordMembership(this, now),
       onChange: (now, before) => {
         if (now.isRolledBack && !before.isRolledBack) damage.beginRecovery(this, config, log);
         if (before.isRecovering && !now.isRecovering) damage.endRecovery(this, now, log);

@@ -335,7 +335,7 @@ export const recoveringNodes: readonly Mutation[] = [
     breaks: "A node without its log relies on members that were removed.",
     edits: [
       {
-        file: "src/server/damage.ts",
+        file: "src/server/member-records.ts",
         from: "  peerRegistry.forgetRemoved(configuration, index);\n",
         to: "",
       },
