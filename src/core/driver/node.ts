@@ -6,6 +6,7 @@ import type { Entry } from "../raft/entry.ts";
 import type { Input, Message, Ready, ProposalRefusal } from "../raft/message.ts";
 import { implausibleReason } from "../raft/plausibility.ts";
 import type { Raft } from "../raft/raft.ts";
+import type { RaftView } from "../raft/view.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { ChangeRefusal, ChangeAccepted } from "../raft/reconfigure.ts";
 import type { TransferRefusal } from "../raft/transfer.ts";
@@ -54,7 +55,7 @@ export interface NodeDeps<Result> {
   /** Called with the duration of each batch of entries that was applied. */
   readonly onApplied?: ((ms: number) => void) | undefined;
   /** Called before each proposal. It may propose an entry that must precede it. */
-  readonly beforeProposal?: ((raft: Raft, now: Millis) => void) | undefined;
+  readonly beforeProposal?: ((raft: RaftView<"propose">, now: Millis) => void) | undefined;
 }
 
 /** The newest configuration in this node's log, which may not be committed yet. */
@@ -191,6 +192,7 @@ export class RaftNode<Result> {
    */
   submit(data: readonly Uint8Array[], done: (result: Position | ProposalRefusal) => void): void {
     this.queueRequest((now) => {
+      this.deps.raft.core.now = now; // The callback reads the cluster time of this proposal.
       this.deps.beforeProposal?.(this.deps.raft, now);
       return this.deps.raft.propose(data, now);
     }, done);

@@ -5,6 +5,7 @@ import { currentValue } from "../../lib/limit.ts";
 import type { Random } from "../../lib/random.ts";
 import type { RaftOptions } from "../raft/options.ts";
 import { Raft } from "../raft/raft.ts";
+import type { RaftView } from "../raft/view.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { CommitRecord } from "../storage/commit-record.ts";
 import type { Disk } from "../storage/disk.ts";
@@ -43,7 +44,7 @@ export interface OpenNodeOptions<Result> extends WalOptions {
 /** A node that is ready to start. */
 export interface OpenNode<Result> {
   readonly node: RaftNode<Result>;
-  readonly raft: Raft;
+  readonly raft: RaftView<"startRecovering">;
   readonly wal: Wal;
   /**
    * The commit record up to which the node replays its log without a leader. Null if the node may

@@ -1,9 +1,9 @@
 /** Decides what a restarted node may serve before it hears from a leader. */
-import type { Raft } from "../raft/raft.ts";
+import type { RaftView } from "../raft/view.ts";
 import type { CommitRecord } from "../storage/commit-record.ts";
 
 export interface RestartedNode {
-  readonly raft: Raft;
+  readonly raft: RaftView;
   /** The record that the node found at startup. */
   readonly commit: CommitRecord | null;
 }

@@ -46,7 +46,7 @@ import type { Millis } from "../../lib/clock.ts";
 import { asIndex, type Index, type NodeId, type Position, type SnapshotMeta } from "./types.ts";
 
 export class Raft {
-  /** The node's internal state. It is public so that tests can change it. */
+  /** The node's state. Only Raft and its driver change it: other code gets a `RaftView`. */
   readonly core: Core;
   /**
    * When this node last heard from a leader or, as leader, from a quorum. Only for `RaftStatus`.

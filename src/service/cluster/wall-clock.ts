@@ -5,7 +5,7 @@ import { CLOCK_SKEW_MS } from "../../core/kv/mvcc/wall-clocks.ts";
 import type { RaftNode } from "../../core/driver/node.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import type { Millis } from "../../lib/clock.ts";
-import type { Raft } from "../../core/raft/raft.ts";
+import type { RaftView } from "../../core/raft/view.ts";
 
 /**
  * How far the logged clock may drift from the wall clock before it is logged again. This bounds the
@@ -25,7 +25,7 @@ export function timeCommand(unixMs: number): Uint8Array {
 export function wallClockLogger(
   store: Pick<KvStore, "format">,
   wallClockAt: (now: Millis) => number,
-): (raft: Raft, now: Millis) => void {
+): (raft: RaftView<"propose">, now: Millis) => void {
   let logged = { term: -1, offset: 0 };
   let checked = { term: -1, hasTimes: false };
   return (raft, now) => {
@@ -37,7 +37,6 @@ export function wallClockLogger(
       checked = { term: core.term, hasTimes };
     }
     if (store.format < FORMAT_4 && !checked.hasTimes) return;
-    core.now = now;
     const unixMs = wallClockAt(now);
     const offset = unixMs - core.clusterTime();
     if (logged.term === core.term && Math.abs(offset - logged.offset) <= DRIFT_MS_MAX) return;
