@@ -3,6 +3,7 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
+import about from "../../package.json" with { type: "json" };
 import { must } from "../../src/lib/assert.ts";
 import { Prng } from "../support/prng.ts";
 import { type KvResult, KvStore } from "../../src/core/kv/store.ts";
@@ -27,6 +28,8 @@ import { callWithRetry } from "../support/retry.ts";
 import { until } from "../support/until.ts";
 import { contentsOf, type Expected, readExpected, REPEATED } from "./contents.ts";
 import { clientUrl, GoldenNodes, KEPT } from "./nodes.ts";
+import { recordedBy, RELEASES } from "./releases.ts";
+import { textOf } from "../docs/manual.ts";
 import { configWith } from "../server/config/configuration.ts";
 
 const DIRECTORY_BYTES_MAX = 200_000;
@@ -80,20 +83,16 @@ function hashOf(store: KvStore): string {
   return hash.finish();
 }
 
-test("golden directories exist for every released version", () => {
-  expect(versions).toEqual(
-    expect.arrayContaining([
-      "v0.1",
-      "v0.2",
-      "v0.3",
-      "v0.4",
-      "v0.5",
-      "v0.6",
-      "v0.7",
-      "v0.8",
-      "v0.9",
-    ]),
-  );
+/** The data of a release needs its final commit, so the next release records it. */
+const earlierReleases = [...textOf("CHANGELOG.md").matchAll(/^## (\d+\.\d+\.\d+)$/gm)]
+  .map(([, version]) => version)
+  .filter((version) => version !== about.version);
+
+test.each(earlierReleases)("the golden data of %s has been recorded", (version) => {
+  const advice = "see the steps of a release in CONTRIBUTING.md";
+  expect(versions, advice).toContain(`v${version.replace(/\.\d+$/, "")}`);
+  const release = RELEASES.find((each) => each.version === version);
+  expect(release && recordedBy(release.commit), advice).toBeDefined();
 });
 
 describe.each(versions)("the data directories written by %s", (version) => {

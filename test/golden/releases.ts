@@ -6,16 +6,16 @@ import type { Outcome } from "./limit-commands.ts";
 const MIB = 1024 * 1024;
 
 export const RELEASES = [
-  { commit: "9d620b3", format: 1, readBytesMax: 8 * MIB },
-  { commit: "1bccba5", format: 2, readBytesMax: 2 * MIB },
-  { commit: "b3da91c", format: 3, readBytesMax: 16 * MIB },
-  { commit: "8ca786a", format: 4, readBytesMax: 16 * MIB },
-  { commit: "df0944e", format: 5, readBytesMax: 16 * MIB },
-  { commit: "5cd175f", format: 5, readBytesMax: 16 * MIB },
-  { commit: "09617ae", format: 5, readBytesMax: 16 * MIB },
-  { commit: "a7465a3", format: 5, readBytesMax: 16 * MIB },
-  { commit: "99df54a", format: 5, readBytesMax: 16 * MIB },
-  { commit: "3ce8144", format: 5, readBytesMax: 16 * MIB },
+  { version: "0.1.0", commit: "9d620b3", format: 1, readBytesMax: 8 * MIB },
+  { version: "0.1.0", commit: "1bccba5", format: 2, readBytesMax: 2 * MIB },
+  { version: "0.2.0", commit: "b3da91c", format: 3, readBytesMax: 16 * MIB },
+  { version: "0.3.0", commit: "8ca786a", format: 4, readBytesMax: 16 * MIB },
+  { version: "0.4.0", commit: "df0944e", format: 5, readBytesMax: 16 * MIB },
+  { version: "0.5.0", commit: "5cd175f", format: 5, readBytesMax: 16 * MIB },
+  { version: "0.6.0", commit: "09617ae", format: 5, readBytesMax: 16 * MIB },
+  { version: "0.7.0", commit: "a7465a3", format: 5, readBytesMax: 16 * MIB },
+  { version: "0.8.0", commit: "99df54a", format: 5, readBytesMax: 16 * MIB },
+  { version: "0.9.0", commit: "3ce8144", format: 5, readBytesMax: 16 * MIB },
 ] as const;
 
 export interface Recorded {

@@ -7,6 +7,7 @@ import { delimiter, join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import about from "../../package.json" with { type: "json" };
+import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { freePorts } from "../support/ports.ts";
 import { until } from "../support/until.ts";
 
@@ -14,21 +15,12 @@ const run = promisify(execFile);
 const ROOT = join(import.meta.dirname, "..", "..");
 const NPM_QUIET = ["--no-audit", "--no-fund", "--loglevel=error", "--prefer-offline"];
 const oldest = about.engines.node.replace(">=", "");
-const tooOld = `Quorate needs Node.js ${oldest} or later; this is `;
+const UNSUPPORTED = "20.19";
 
 const registryMissing = await run("npm", ["view", "node@26", "name", "--fetch-retries=0"]).then(
   () => null,
   () => "no package registry answers",
 );
-
-/** PATH without node_modules, which finds the system's Node.js. */
-const ownPath = (process.env["PATH"] ?? "")
-  .split(delimiter)
-  .filter((folder) => !folder.includes("node_modules"))
-  .join(delimiter);
-const { stdout: ownVersion } = await run("node", ["--version"], { env: { PATH: ownPath } });
-const [, major = "", minor = ""] = /^v(\d+)\.(\d+)/.exec(ownVersion) ?? [];
-const isOld = Number(major) < Number.parseInt(oldest, 10);
 
 /** An ES module and a CommonJS program that read a key with the named package. */
 function readers(name: string, url: string) {
@@ -225,13 +217,16 @@ describe.skipIf(registryMissing !== null)(
       await inFolder(join(ROOT, "node_modules", ".bin", "tsc"), "--project", clientFolder);
     });
 
-    test.skipIf(!isOld)("reports an unsupported Node.js version in one sentence", async () => {
-      const sentence = `${tooOld}${major}.${minor}`;
-      const own = { cwd: folder, env: { ...process.env, PATH: ownPath } };
+    test("reports an unsupported Node.js version in one sentence", async () => {
+      const cwd = temporaryFolder();
+      writeFileSync(join(cwd, "package.json"), '{"allowScripts":{"node":true}}');
+      await run("npm", ["install", ...NPM_QUIET, `node@${UNSUPPORTED}.0`], { cwd });
+      const node = join(cwd, "node_modules", ".bin", "node");
+      const sentence = `Quorate needs Node.js ${oldest} or later; this is ${UNSUPPORTED}`;
       const bin = join(folder, "node_modules", "quorate", "quorate.js");
-      const served = run("node", [bin, "serve"], own);
+      const served = run(node, [bin, "serve"], { cwd: folder });
       await expect(served).rejects.toMatchObject({ code: 1, stderr: `${sentence}\n`, stdout: "" });
-      const imported = run("node", ["--eval", 'import("quorate")'], own);
+      const imported = run(node, ["--eval", 'import("quorate")'], { cwd: folder });
       await expect(imported).rejects.toMatchObject({ stderr: expect.stringContaining(sentence) });
       await expect(imported).rejects.toMatchObject({
         stderr: expect.not.stringMatching(/^ +at /m),
