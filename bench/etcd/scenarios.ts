@@ -135,7 +135,7 @@ const SMALL: Stage = {
     ...prefixed("Kubernetes", [
       scenario("updates", small.update, { rate: 1.6, cpu: 0.7 }),
       scenario("lists", small.list, { rate: 1.5, cpu: 0.6 }),
-      scenario("updates beside lists", small.mixed, { p99: 1 }),
+      scenario("updates during lists", small.mixed, { p99: 1 }),
       scenario("memory", small.memory, { memory: 1.3 }),
       scenario("restart", small.restartAfter(0), { time: 1.25 }),
     ]),
@@ -200,7 +200,7 @@ const LARGE: Stage = {
     scenario("creates", large.create, { rate: 1.1 }),
     scenario("updates", large.update, { rate: 2 }),
     scenario("lists", large.list, { rate: 4 }),
-    scenario("updates beside lists", large.mixed, { p99: 1 }),
+    scenario("updates during lists", large.mixed, { p99: 1 }),
     scenario("memory", large.memory, { memory: 1.1 }),
     scenario("restart after a quiet minute", large.restartAfter(60_000), { time: 2 }),
   ]),

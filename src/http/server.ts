@@ -1,4 +1,25 @@
-/** The HTTP server for clients: limits, access rules, routes and errors. */
+/**
+ * The HTTP server for clients: limits, access rules, routes and errors.
+ *
+ * A request such as `POST /keys/color/` takes these steps. Fastify's body parsers and schema
+ * validation are unused.
+ * 1. `Listener` (`src/net/listener/listener.ts`) accepts the connection, applies the connection
+ *    limit and TLS, and detects the protocol. HTTP/1.1 goes to Fastify's server, and HTTP/2 to
+ *    `src/net/http2`.
+ * 2. Node.js parses the headers. `src/net/listener/pipelining.ts` makes connections take turns and
+ *    keeps their writes in order, and `src/http/header-memory.ts` charges large headers to the
+ *    memory budget.
+ * 3. Fastify matches `/keys/*`, a wildcard because keys contain slashes. The `onRequest` hook in
+ *    `checkRequests` checks the framing, client certificate, host, origin and method.
+ * 4. `runHandlers` wraps every handler in the request layer. There, `HttpExchange`
+ *    (`src/http/exchange.ts`) receives the body as bytes within the memory budget, and
+ *    authenticates the user.
+ * 5. `addServiceRoutes` (`src/http/route.ts`) chooses among routes with the same wildcard by their
+ *    suffix, such as `/increment`. `handlerFor` validates the parameters and the body with the
+ *    route's Zod schemas, and sets the deadline.
+ * 6. The route's `handle` (`src/http/routes/keys.ts`) does the write. `Responder`
+ *    (`src/http/responses.ts`) sends its result or its error.
+ */
 import { randomBytes } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";

@@ -3,6 +3,9 @@
  *
  * Waking an idle process costs more than most jobs do. So a job that is due waits for Raft's next
  * tick, which calls `runDue`. The timer here fires only if no tick comes in time.
+ *
+ * Connections, requests and watches have their own timers. So do the event loop monitor, which
+ * measures timers, and the directory lock, which offline commands also use.
  */
 import type { Clock } from "./clock.ts";
 

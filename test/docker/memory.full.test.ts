@@ -1,4 +1,9 @@
-/** Nodes with default settings stay within the memory limit of their containers. */
+/**
+ * Nodes with default settings stay within the memory limit of their containers.
+ *
+ * Three nodes are rewritten at their quota, with stalled watches, large reads, a paused follower, a
+ * restart and a rebuild.
+ */
 import { describe, expect, onTestFinished, test } from "vitest";
 import { PROGRAM } from "../support/node-process.ts";
 import { engineMissing } from "./engine.ts";

@@ -1,6 +1,9 @@
 /**
  * A rolling upgrade and downgrade under a linearizability check. TEST_OTHER_PROGRAM names the
  * `dist/quorate.js` of a release with the same formats. The default is the current program.
+ *
+ * After each restart, the nodes lead in turn. Under each leader, every node must return a value
+ * that was just written at any node.
  */
 import { execFileSync } from "node:child_process";
 import { expect, onTestFinished, test } from "vitest";

@@ -1,4 +1,9 @@
-/** Finds out from the names and sizes of a location's files what can be restored from it. */
+/**
+ * Finds out from the names and sizes of a location's files what can be restored from it.
+ *
+ * A node cannot decrypt the files. So its survey follows the parts from the newest sealed backup to
+ * the end. A missing or short file, or other recipients, lead to a full backup.
+ */
 import {
   AFTER_PARTS,
   archiveFolder,

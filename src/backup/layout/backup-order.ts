@@ -1,4 +1,8 @@
-/** Orders full backups by their position in the log. Their dates may come from wrong clocks. */
+/**
+ * Orders full backups by their position in the log. Their dates may come from wrong clocks.
+ *
+ * A date only gives the age of a backup, and decides which one a restore tries first.
+ */
 import { byDate, comparePoints, type Label, type Listing, type Place } from "./archive-format.ts";
 import type { StoredBackup } from "../targets/target.ts";
 

@@ -1,6 +1,15 @@
 /**
  * Divides the files of a location into timelines, and finds out which one continues which. It reads
  * only names, so it needs no secret key. See docs/DESIGN-NOTES.md#timelines.
+ *
+ * Two checks detect a rollback of all volumes:
+ * - A node checks that it has committed the archive's last entry. Its log may no longer reach back
+ *   that far, as after an outage of the location. It then records only a gap.
+ * - A replay compares the logged clocks on both sides of a gap.
+ *
+ * A restored cluster has an origin: a file that names its parent, the timeline that it was restored
+ * from. The restore saves the origin in the data directory, and the node later copies it to the
+ * location. So a restore needs no write access, and a rehearsal leaves no trace.
  */
 import { must } from "../../lib/assert.ts";
 import { formatTime } from "../../lib/time.nodejs.ts";

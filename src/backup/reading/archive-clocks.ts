@@ -1,6 +1,9 @@
 /**
  * Collects the wall clocks that an archive has logged. A time can only be found with the clocks up
  * to the end of the archive, because a later clock may show that an earlier one was wrong.
+ *
+ * The last clock may have jumped forward over the requested time. If the entries after that clock
+ * are missing, they may have had its correction, so a restore to that time is refused.
  */
 import { isDeepStrictEqual } from "node:util";
 import { decodeCommand, decodeType } from "../../core/kv/commands/command.ts";

@@ -1,4 +1,12 @@
-/** Applies the archived log to a full backup. Restores and searches share this loop. */
+/**
+ * Applies the archived log to a full backup. Restores and searches share this loop.
+ *
+ * A replay can cross into any generation that contains the last replayed entry, with the same term
+ * and time. It does not need that generation's backup.
+ *
+ * A part whose digest does not match may come from a writer that had diverged. So the replay
+ * continues, and is valid once a later part matches.
+ */
 import { KvStore } from "../../core/kv/store.ts";
 import { decodeConfiguration } from "../../core/raft/membership.ts";
 import type { Configuration } from "../../core/raft/types.ts";

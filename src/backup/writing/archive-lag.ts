@@ -1,6 +1,9 @@
 /**
  * Tells how far the location is behind this node. A node does not store where the archive ends, so
  * after a start it asks its peers, until it has found that end in its own log.
+ *
+ * It assumes that its peers share its location. That affects only the reported lag, because entries
+ * are released by the node's own listing.
  */
 import { comparePoints } from "../layout/archive-format.ts";
 import type { ArchiveQueue } from "./archive-queue.ts";

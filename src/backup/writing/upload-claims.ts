@@ -2,6 +2,10 @@
  * Keeps members from uploading the same parts at once. A listing shows no running upload, so the
  * uploader announces a claim in its status report. Claims only save bandwidth: the archive stays
  * correct if one is lost or ignored. See docs/DESIGN-NOTES.md#claims.
+ *
+ * A member ignores the claims of those that it has replaced, until one of them keeps up with it.
+ * Full backups have no claim. A member that sees an unfinished one only waits longer before it
+ * begins its own.
  */
 import type { UploadClaim } from "../../service/backups.ts";
 import { firstPartBytesOf, PART_INTERVALS, partBytesOf } from "./archive-steps.ts";

@@ -3,6 +3,10 @@
  * progress cannot tell, because all members may share a slow link. So a node that has waited for a
  * while uploads a small part beside them, a *trial*, and compares its speed with their progress.
  * See docs/DESIGN-NOTES.md#claims.
+ *
+ * A takeover needs nothing from the holder, which may hang or run an earlier release. On a shared
+ * link, a trial is no faster than the holder. A link that recovers is noticed only at that member's
+ * next trial.
  */
 import { comparePoints, type Point } from "../layout/archive-format.ts";
 import { type ArchiveQueue, memoryBetween } from "./archive-queue.ts";

@@ -1,6 +1,11 @@
 /**
  * Decides when a snapshot is worth writing, how fast it is written, and how much of the log stays
  * in memory after it.
+ *
+ * At half the log's size limit, the node also drops the entries kept for slow followers. At the
+ * limit, a follower waits for the snapshot that it is writing. A follower with no disk space for a
+ * snapshot accepts entries beyond the limit, because they may be deletes that free its disk. A
+ * starting node loads all entries after its snapshot, and at most 50,000 before it.
  */
 import type { RaftLog } from "../raft/log.ts";
 import { asIndex, type Index } from "../raft/types.ts";

@@ -1,6 +1,8 @@
 /**
  * The deadlines of TTLs that ended early, because their key was deleted or overwritten. They last
  * as long as that key's version is in the history, so that an undo can restore the rest of its TTL.
+ *
+ * A deadline in the version itself would miss renewals.
  */
 import { type ByteReader, type ByteWriter, compareUint64 } from "../../lib/bytes.ts";
 import { BTree } from "./mvcc/tree.ts";

@@ -5,6 +5,12 @@
  * a new cluster, and otherwise when all members support a later one. Until then, no node writes
  * commands in the later format. The format also selects the rules by which commands are applied:
  * see rules.ts.
+ *
+ * Format 2 adds users and roles, values above 1 MiB, and what the etcd API needs. A transaction may
+ * read 2 MiB instead of 8.
+ *
+ * Quotas and revision bumps are encoded as format 1, although the first build of 0.1.0 cannot read
+ * them. A state with either follows at least the rules of format 2.
  */
 import { type ByteReader, ByteWriter } from "../../lib/bytes.ts";
 import type { LeaseId } from "./mvcc/version.ts";
@@ -16,15 +22,28 @@ import type { LeaseId } from "./mvcc/version.ts";
 export const FORMAT = 5;
 
 /**
- * Command format 3 adds alarms, imports, large transactions, bcrypt hashes, inherited quotas,
- * `ClusterIds`, and member profiles (src/core/raft/profile.ts).
+ * Command format 3, introduced in version 0.2.0, adds member profiles, `ClusterIds`, alarms,
+ * imports that keep revisions, bcrypt hashes for existing passwords, and quotas inherited from an
+ * upgrade. Transactions may be nested further and read more. Users, roles and tokens count against
+ * the quota. A sign-in never ends another session. A retried put with a TTL matches its first
+ * attempt in format 1.
  */
 export const FORMAT_3 = 3;
 
-/** Command format 4, introduced in version 0.3.0. docs/STORAGE.md lists what it adds. */
+/**
+ * Command format 4, introduced in version 0.3.0, adds transactions with lists of more than 128
+ * parts, quotas that count data as etcd does, and the lock of an import. It also adds times of
+ * revisions and prefix quotas, in state format 7.
+ */
 export const FORMAT_4 = 4;
 
-/** Command format 5, introduced in version 0.4.0. docs/STORAGE.md lists what it adds. */
+/**
+ * Command format 5, introduced in version 0.4.0, adds grants by etcd's rule (`etcdGrant`), and the
+ * deletion of one of a prefix's two quotas. History is trimmed by weight. A put needs space only
+ * for what it adds to its key, unless the history counts, no majority has disk space, or an
+ * operator has raised `NOSPACE`. It also adds times in milliseconds, the logged clocks, and the
+ * deadlines of TTLs that ended early, in state format 8.
+ */
 export const FORMAT_5 = 5;
 
 /** Encodes a command, and tracks the oldest format that supports all of its parts. */

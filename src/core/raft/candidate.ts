@@ -1,4 +1,15 @@
-/** The candidate role: pre-vote, election and vote counting. */
+/**
+ * The candidate role: pre-vote, election and vote counting.
+ *
+ * An election needs two syncs in a row, and these rules let it finish at any speed:
+ * - A node campaigns only while it has no pending write. It grants no pre-vote while it saves a
+ *   term or a vote.
+ * - A candidate repeats its request until a quorum has responded.
+ * - After saving a vote, a node extends its election timeout by twice the time of that write, up to
+ *   20 timeouts.
+ * - To avoid a split vote, a node that grants a pre-vote delays its own by a heartbeat interval. If
+ *   two cross, the node with the later name gives way.
+ */
 import type { Core } from "./core.ts";
 import { becomeLeader } from "./leader.ts";
 import { isVoter } from "./membership.ts";

@@ -2,6 +2,9 @@
  * Measures how long a quorum takes to commit entries. A node judges its own disk against that, and
  * not against a fixed limit, because all disks of a cluster may be slow. It also measures how
  * long the node has seen no progress, which reveals a stalled leader (takeover.ts).
+ *
+ * A leader hands over after its disk has lagged for ten election timeouts. Leadership transfers get
+ * the same allowance as writes.
  */
 import type { Millis } from "../../lib/clock.ts";
 import type { RaftLog } from "./log.ts";

@@ -4,6 +4,21 @@
  * A request for a read index leaves after its reads have arrived, and carries the follower's term.
  * For those reads, it proves as much as a heartbeat response. It proves nothing else, because it
  * may have been delayed for any time. So the leader does not record it.
+ *
+ * The leader responds at once if all of these conditions hold:
+ * - The request has the leader's term, and the leader has committed an entry of that term.
+ * - The two are a quorum of the current configuration, and of both halves of a joint one.
+ * - The sender is the current member of its name. It has joined, and is not recovering,
+ *   quarantined, or known to be rolled back.
+ * - The sender's log is as long as it has acknowledged. If it is not, the round's heartbeat reveals
+ *   a rollback.
+ * - Both run 0.9.0 or later, and the request travels on a stream. The leader announces its support
+ *   when it accepts that stream.
+ *
+ * The response also commits the follower's entries up to the read index. Entries that arrive later
+ * are committed on arrival, so a read waits for neither a timer nor the follower's disk. A read
+ * probe can pass while the leader cannot connect to the follower, but the follower still notices
+ * the silence.
  */
 import type { Core } from "./core.ts";
 import { memberOf } from "./membership.ts";

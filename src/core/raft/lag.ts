@@ -1,6 +1,9 @@
 /**
  * A member's lag is the age of the oldest committed entry that it lacks. A slow cluster commits
  * late, so only a member that is slower than the quorum has a lag (docs/DESIGN-NOTES.md#lag).
+ *
+ * The limits for watches and membership changes grow by four times the duration of the last commit
+ * or write, up to 20 election timeouts.
  */
 
 /** Samples are this share of the lag apart, so their number grows only with its logarithm. */

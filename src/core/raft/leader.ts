@@ -1,4 +1,9 @@
-/** The leader: replicates, commits, confirms reads, and steps down when it has lost its quorum. */
+/**
+ * The leader: replicates, commits, confirms reads, and steps down when it has lost its quorum.
+ *
+ * Rounds of heartbeats for reads may overlap. A round goes first to the followers that confirmed
+ * the last one.
+ */
 import { assert, must } from "../../lib/assert.ts";
 import type { Core } from "./core.ts";
 import { type Entry, ENTRY_HEADER_BYTES, encodeRecoveryRequest } from "./entry.ts";

@@ -22,6 +22,10 @@ export type ProgressMode = "probe" | "replicate" | "snapshot";
 /**
  * How many times the window's limit on messages applies while the follower's clients wait for
  * entries. Each unacknowledged message takes memory on a follower whose disk hangs.
+ *
+ * A slow disk can fill the window, and reads must not wait for it. After this many messages, the
+ * leader sends one append in each heartbeat interval. The window's limit on bytes is not raised, so
+ * reads wait for the disk once that is reached.
  */
 const AWAITED_WINDOWS = 16;
 

@@ -2,6 +2,19 @@
  * Replaces a leader that sends heartbeats but cannot commit, if the other voters could
  * (docs/DESIGN-NOTES.md#stalled-leaders). Only they can know that, because the leader may not reach
  * them all. So a follower polls them with a pre-vote, and then asks the leader for a transfer.
+ *
+ * 1. A follower is stalled if its disk works, and it has waited for a commit for two election
+ *    timeouts plus four of its own writes. A large message that is still arriving from the leader
+ *    counts as progress. A chunk of a snapshot does so for 20 further timeouts.
+ * 2. A stalled follower sends pre-votes to the other voters, and keeps following. A voter grants
+ *    one if it has no leader, or is stalled too.
+ * 3. With a quorum that excludes the leader, the follower asks the leader for a transfer.
+ * 4. The leader agrees if it has not committed what that follower has acknowledged, and nothing
+ *    else for an election timeout.
+ *
+ * A follower that waits for a snapshot gets no entries, so it cannot take over. A hung disk may
+ * never deliver that snapshot. Once a write of the leader has hung for 21 election timeouts, the
+ * quorum check ignores such followers. A leader that needs them then steps down.
  */
 import type { Core } from "./core.ts";
 import type { MessageOf } from "./message.ts";

@@ -1,6 +1,10 @@
 /**
  * Applies the tail of etcd's log to its database, as etcd does at its next start. The requests run
  * on Quorate's store, but with etcd's permission checks and without Quorate's read limits.
+ *
+ * etcd sorts a role's permissions with Go's unstable sort, and a grant replaces only the first one
+ * with its start key. If the log's tail has reordered a role with more than six permissions and
+ * then repeats a grant, the result cannot be known, and the swap is refused.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { EtcdDatabase } from "../files/database.ts";

@@ -5,6 +5,9 @@
  * periodic pings. A ping response shows that the peer has read everything before it. On a narrow
  * link that takes long, so the peer also reports its progress. The socket cannot show that, because
  * buffers on the way accept megabytes at once.
+ *
+ * A receiver reports at most four times in an election timeout: with a frame on a stream, and with
+ * the interim response 102 for a request.
  */
 import type { Duplex } from "node:stream";
 import { MalformedError } from "../../lib/bytes.ts";

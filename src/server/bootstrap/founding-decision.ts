@@ -1,4 +1,14 @@
-/** Decides what a founder without data does, from what the other founders say about themselves. */
+/**
+ * Decides what a founder without data does, from what the other founders say about themselves.
+ *
+ * The cluster may have grown beyond its founders. The restoring member therefore also asks the last
+ * members in the archive, even if it restores an earlier state.
+ *
+ * The restoring member draws the new cluster's id at random, and the others adopt it. Two restores
+ * of one state therefore have different ids, which `--ignore-backups` relies on. `quorate restore`
+ * runs on each member separately, so it derives the id from the state. A restore moves the identity
+ * into place last, so an interrupted one starts over.
+ */
 import { majority } from "../../core/raft/quorum.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import type { OriginReply } from "../../net/peer/call-schemas.ts";

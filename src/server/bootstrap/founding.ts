@@ -1,6 +1,9 @@
 /**
  * Before a founder without data starts, finds out whether its cluster exists already. After a
  * restore, a move or a swap from etcd, that cluster's id does not follow from the settings.
+ *
+ * A member of such a cluster confirms that it exists only if the caller has a member's peer URL and
+ * the same token. The caller must also list either the same founders or the current members.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NodeIdentity } from "../../core/driver/identity.ts";

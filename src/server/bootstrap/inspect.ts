@@ -1,4 +1,9 @@
-/** Reads a data directory without changing or locking it, so it works while a node is running. */
+/**
+ * Reads a data directory without changing or locking it, so it works while a node is running.
+ *
+ * It keeps in memory only the entries that a start would load, and reads the others again to print
+ * them.
+ */
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { SnapshotReader } from "../../core/kv/snapshot/reader.ts";

@@ -4,6 +4,9 @@
  * A lookup by the system's resolver occupies a thread and cannot be canceled. So each name has at
  * most one lookup in flight, however often its connections are retried. While that lookup is slow,
  * or if it fails, connections use the last good addresses.
+ *
+ * The system's resolver is used because it honors `/etc/hosts` and search domains. An outdated
+ * address is safe, because each peer request names its cluster and its recipient.
  */
 import dns, { type LookupAddress } from "node:dns";
 import type { LookupFunction } from "node:net";

@@ -9,6 +9,9 @@
  *
  * The compilers keep their thresholds. Optimizing earlier costs a restarted node a quarter more CPU
  * time, which competes with its requests.
+ *
+ * V8 plans to mark any heap in 500 ms, and has no option for this schedule. If its helper threads
+ * fall behind, the main thread does the marking, and requests queue.
  */
 import { constants, type PerformanceNodeEntry, PerformanceObserver } from "node:perf_hooks";
 import { getHeapStatistics, type HeapInfo, setFlagsFromString } from "node:v8";

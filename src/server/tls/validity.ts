@@ -1,4 +1,9 @@
-/** Finds the validity periods that a port depends on, and warns before they end. */
+/**
+ * Finds the validity periods that a port depends on, and warns before they end.
+ *
+ * Warnings skip certificates that the node's own path does not need, and CAs that have expired or
+ * have a successor of the same name. The CA that expires last is never skipped.
+ */
 import type { X509Certificate } from "node:crypto";
 
 export const DAY_MS = 86_400_000;

@@ -2,6 +2,9 @@
  * Lets a node join through the peer port, as etcd does. The joining node has no credentials. An
  * operator has added its peer URL, and it proves that it listens there by confirming its
  * incarnation when this node calls that URL. Until then, it gets no data and nothing is recorded.
+ *
+ * Only then does the caller learn the members. Before that, a caller that knows the cluster's
+ * `--initial-cluster` and token can learn its founding id.
  */
 import { FORMAT_3 } from "../../core/kv/format.ts";
 import type { KvStore } from "../../core/kv/store.ts";

@@ -1,6 +1,12 @@
 /**
  * Sets the cluster's quota to the smallest capacity of its members. The leader collects the
  * capacities and writes the quota to the log, so that all nodes reject the same writes.
+ *
+ * If the members whose disks are not known to be low are a quorum, the leader hands over to one of
+ * them in two cases:
+ * - Its own disk is low. Without room for a snapshot, its log would fill up.
+ * - It has led for a request timeout, and reaches no quorum with enough space. Another member may
+ *   reach one. Each node tries this at most once a minute.
  */
 import { encodeCommand, type PlainCommand, type Quota } from "../../core/kv/commands/command.ts";
 import { FORMAT_3, FORMAT_4 } from "../../core/kv/format.ts";

@@ -3,6 +3,9 @@
  *
  * A waiter claims the lock by putting its key again once that key is the oldest. So the oldest key
  * belongs to a holder if it was already the oldest at its last put. A dead waiter never claims.
+ *
+ * Nodes find that put in the history, so they report a dead waiter as the holder only after a
+ * compaction.
  */
 import type { Key } from "../../core/kv/mvcc/key.ts";
 import { prefixRange } from "../../core/kv/mvcc/query.ts";

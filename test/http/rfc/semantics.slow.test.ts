@@ -1,7 +1,7 @@
 /**
  * The requirements of RFC 9110 for an origin server. `wire.ts` checks those for every response, and
- * `docs/API.md` gives the reasons for the deviations. The others do not apply, because a node sends
- * no ranges, multipart bodies, trailers or modification dates, and never switches protocols.
+ * gives the reasons for the deviations. The others do not apply, because a node sends no ranges,
+ * multipart bodies, trailers or modification dates, and never switches protocols.
  */
 import { once } from "node:events";
 import { gunzipSync } from "node:zlib";

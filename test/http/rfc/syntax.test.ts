@@ -1,6 +1,6 @@
 /**
  * The message syntax of HTTP/1.1. Sections are those of RFC 9112, unless they name RFC 9110.
- * `docs/API.md` gives the reasons for the deviations.
+ * `wire.ts` gives the reasons for the deviations.
  */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { type EtcdSite, startEtcdFollower, startEtcdSite } from "../../etcd/api/etcd-site.ts";

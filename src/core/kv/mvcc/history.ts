@@ -1,4 +1,13 @@
-/** Every change since the compaction revision, in order: for watches, compaction and snapshots. */
+/**
+ * Every change since the compaction revision, in order: for watches, compaction and snapshots.
+ *
+ * The history is trimmed by weight (docs/DESIGN-NOTES.md#history-retention):
+ * - The record of each deleted key has a weight too, for a limited number of keys of a revision.
+ * - Trimming removes a fixed share of the quota beyond the limit. A step in proportion to the
+ *   history would take a large delete with it.
+ * - Cached responses beyond their quarter of the quota reduce the limit. The leader's limit by disk
+ *   size has the same allowance for deleted data, except while no majority has enough disk space.
+ */
 import { must } from "../../../lib/assert.ts";
 import { type Change, DeletedRange } from "./deleted-range.ts";
 import { FIXED_RULES } from "../rules.ts";

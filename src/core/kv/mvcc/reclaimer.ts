@@ -8,6 +8,9 @@
  * - A row that leaves the index without a change is freed when the views that were open at the time
  *   are released. That is a purged tombstone, or a row that was moved.
  * - The rows of a purged bulk deletion are freed when no watch is still sending its events.
+ *
+ * Rows are freed only here. A freed row is zeroed, and every access asserts that its row is in use,
+ * also in production. Values of 1 KiB or more may stay in their log entry.
  */
 import { DeletedRange } from "./deleted-range.ts";
 import type { History } from "./history.ts";

@@ -1,4 +1,10 @@
-/** Finds the revision to compact at, by the age or the size of the history. */
+/**
+ * Finds the revision to compact at, by the age or the size of the history.
+ *
+ * A revision has two ages: one in cluster time, which survives a restart, and one on the monotonic
+ * clock, which survives a time without a leader. Only the extra day of a small history follows the
+ * wall clock.
+ */
 import { weightLimit } from "../quota.ts";
 import { NO_QUOTA, type ReplicatedState } from "../state.ts";
 import type { Keyspace } from "./keyspace.ts";

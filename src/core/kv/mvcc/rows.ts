@@ -4,6 +4,8 @@
  *
  * Code outside this directory must not keep a row number. Readers get copies, which stay correct
  * after the row is freed. reclaimer.ts decides when that happens.
+ *
+ * A snapshot is loaded as rows, which one sort then turns into the index.
  */
 import { byteString, type Uint64 } from "../../../lib/bytes.ts";
 import type { Key } from "./key.ts";

@@ -1,7 +1,17 @@
 /**
  * Converts between wall-clock time and cluster time, which orders the log but stops without a
  * leader. Leaders log their wall clocks (src/service/cluster/wall-clock.ts), and some of those are
- * wrong. See docs/DESIGN-NOTES.md#times-of-revisions for how a wrong clock is recognized.
+ * wrong. See docs/DESIGN-NOTES.md#times-of-revisions.
+ *
+ * A clock's offset is its wall time minus the cluster time. Each clock is checked against the next
+ * trusted one:
+ * - If its offset is more than a second higher, the clock was ahead.
+ * - If its offset is more than a second lower, the clock was behind, or cluster time stood still.
+ *   It counts as wrong only if a clock before it agrees with the trusted one.
+ *
+ * The true offset of a wrong clock lies between those of its neighbors. A requested time is looked
+ * up with both bounds, and with the wrong clock's own offset. It is refused if they select
+ * different revisions.
  */
 
 /** A wall clock that a leader has logged. It applies until the next one. */

@@ -5,47 +5,60 @@
  * then every change since. A restore replays these changes. Equal states have equal chunks,
  * on every node and after any number of restores.
  *
+ * A chunk is a type byte followed by records of that type, in the notation of docs/STORAGE.md.
+ * Chunks appear in this order:
+ *
  * ```
- * snapshot = header, bases*, changes*, leases*, responses*, end; parts come directly before the
- *            chunk that they belong to
- * header   = 1 (u8), format (u8), revision, compactRevision, time, nextLease, commands (varints),
- *            hash (two u32), from format 4 on bumpRevision (varint; 0: none), from format 5 on
- *            quota: see command.ts, and in format 6 the format of commands (varint), and the
- *            cluster ids if there are any. Format 7 has the wall clock in Unix milliseconds (0:
- *            unknown) and the last revision without a time (varints) before the cluster ids. If
- *            that clock is known, format 8 then has the number of logged clocks, and for each its
- *            cluster time and its Unix milliseconds (varints)
- * format   = 3; 4 where there was a bump, and nothing was changed at the revision that it led to;
- *            5 where there is a quota; or 6 where all members understand commands of format 2+:
- *            then users come after the responses, and the end has their count, too; 7 from command
- *            format 4 on; 8 from command format 5 on
- * bases    = 2 (u8), then to the end of the chunk, keys ascending:
- *            key (sized), version, createRevision, modRevision, lease (0: none) (varints), value
- * changes  = 3 (u8), then to the end of the chunk, in order:
- *            op (u8: 0 put, 1 delete; plus 2 where it begins the next revision, plus 4 where a put
- *            has a lease, or a delete is an expiry), key (sized), and for a put: lease (varint)
- *            where it has one, value. From command format 3 on, for imported changes: plus 8 where
- *            the number of skipped revisions (varint) follows the op, and plus 16 where version and
- *            createRevision (varints) follow the key
- * leases   = 4 (u8), then to the end of the chunk, ids ascending: see result.ts
- * responses = 5 (u8), then to the end of the chunk, the oldest first: key, or key and user (sized),
- *            fingerprint (u32), time (varint), result (sized)
- * users    = 8 (u8), then to the end of the chunk: see auth/codec.ts
- * alarms   = 9 (u8), then to the end of the chunk: see alarms.ts. They follow the users, from
- *            command format 3 on
- * times    = 10 (u8), then to the end of the chunk, ascending: a Unix second and its first revision
- *            (varints). They follow the alarms, from format 7 on. Format 8 has milliseconds of
- *            cluster time before the last command, instead of the second
- * quotas   = 11 (u8), then to the end of the chunk: see prefix-quotas.ts. They follow the times,
- *            from format 7 on
- * ttls     = 12 (u8), then to the end of the chunk, by revision and id: the lease id, the deadline
- *            and the revision (varints) of a TTL that ended early. They follow the quotas, from
- *            format 8 on
- * end      = 6 (u8), counts of bases, changes, leases, responses and users (varints)
- * part     = 7 (u8), then to the end of the chunk: the next part of a large value
- * value    = length (varint), then the bytes, unless it is large: that has just come in parts, and
- *            ends its chunk
+ * 1 header    stateFormat:u8, revision, compactRevision, clusterTimeMs,
+ *             nextLeaseId, commandCount, digest:u64,
+ *             [bumpRevision]                  state format 4 and later
+ *             [quotaBytes, quotaFlags:u8]     5 and later
+ *             [commandFormat]                 6 and later
+ *             [unixMs, lastRevisionWithoutTime]   7 and later (0: no times)
+ *             [count, (clusterTimeMs, unixMs)*]   8, with times: the logged clocks
+ *             [foundingId:sized, clusterId:sized]   if bytes remain
+ * 2 key       key:sized, version, createRevision, modRevision, lease (0: none), value
+ * 3 change    op:u8, [skipped], key:sized,
+ *             and for a put: [version, createRevision], [lease], value
+ * 4 lease     id, ttlMs, deadline, isKeyTtl:u8
+ * 5 response  label:sized, fingerprint:u32, time, result:sized
+ * 8 auth      kind:u8, then by kind:
+ *               0 isEnabled:u8, authRevision
+ *               1 user:sized, passwordHash:maybe, count, role:sized*, authRevision
+ *               2 role:sized, count, permission*, isOperator:u8
+ *               3 tokenHash:sized, user:sized, purpose:maybe, ttlMs, deadline
+ * 9 alarm     kind:u8 (0 NOSPACE, 1 CORRUPT, 2 automatic NOSPACE, 3 import lock),
+ *             member:sized, neededBytes, raisedAt
+ * 10 time     state format 7: unixSecond, its first revision
+ *             8: milliseconds of cluster time before the last command, its first revision
+ * 11 quota    prefix:sized, isPerChild:u8, then for bytes and keys: 0:u8, or 1:u8 and a limit
+ * 12 ttl      lease, deadline, the revision of the delete or put that ended it early
+ * 6 end       the record counts of types 2, 3, 4, 5 and, from state format 6, 8
+ *
+ * op    = 1 delete, 2 next revision, 4 has a lease (put) or expired (delete),
+ *         8 has skipped, 16 has version and createRevision
+ * value = length, [bytes]
+ * quotaFlags = 1 no majority has disk space, 2 history is kept, 4 inherited, 8 counted as in etcd
+ * maybe = 0:u8, or 1:u8 and sized
+ * permission = right:u8 (0 read, 1 write, 2 both), key:sized,
+ *         range:u8 (0 one key, 1 all from it, 2 up to an end), [end:sized]
  * ```
+ *
+ * The keys are the state at revision `max(compactRevision - 1, 1)`, or at `bumpRevision` if that is
+ * nonzero and equals `compactRevision`. Replay the changes on top: "next revision" advances the
+ * revision by `1 + skipped`. The bytes of a value above 32 KiB are not inline, but in chunks of
+ * type 7 directly before its chunk. Responses are those cached for idempotency keys.
+ *
+ * Keys, leases and times are in ascending order, responses begin with the oldest, and TTLs are
+ * ordered by revision and id. A large value ends its chunk. The label of a response is its key, or
+ * its key and user. Alarms, and the flags 8 and 16 of an op, need command format 3.
+ *
+ * The state format is the oldest that fits:
+ * - 3 by default.
+ * - 4 after a bump, if nothing was changed at the revision that it led to.
+ * - 5 if there is a quota.
+ * - 6 from command format 2 on, 7 from command format 4 on, and 8 from command format 5 on.
+ * Times and prefix quotas need state format 7, and TTLs need 8.
  */
 import { ByteWriter } from "../../../lib/bytes.ts";
 import { type RaisedAlarm, raisedAlarmCodec } from "../alarms.ts";

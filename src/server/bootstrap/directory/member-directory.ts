@@ -7,6 +7,9 @@
  * member/snap                 the guard: a text file where etcd needs a directory
  * member/etcd/                etcd's snap/ and wal/, as they were at the conversion
  * ```
+ *
+ * While a node moves etcd's files, the directory `ffffffffffffffff-ffffffffffffffff.wal` in etcd's
+ * log stops etcd from starting. After a crash, the next start finishes the move.
  */
 import {
   closeSync,

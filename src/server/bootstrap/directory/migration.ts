@@ -3,6 +3,9 @@
  *
  * The files move one at a time, and no version must start on a partial set. So the identity file is
  * first replaced by a tombstone that earlier versions reject, and the tombstone is removed last.
+ *
+ * Version 1 of the layout kept the node's files at the top, as `quorate serve` and `quorate
+ * restore` do, and recorded a conversion in `etcd-origin.json`.
  */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";

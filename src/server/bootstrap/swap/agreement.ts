@@ -1,6 +1,24 @@
 /**
  * Decides a member's next step in the swap from etcd, from its own status and those of the members
  * that respond. docs/DESIGN-NOTES.md#converting-etcds-data has the safety argument.
+ *
+ * 1. Report. Each member publishes the term and index of its last log entry, and the membership at
+ *    that entry.
+ * 2. Prepare. Once all voters respond, the one with the most up-to-date log applies all of it to
+ *    its database, and sends the result to the others. Uncommitted entries take effect too, which
+ *    is allowed because no client learned their outcome. Only one member's password hashes survive,
+ *    so the differing salts of etcd 3.4 do no harm.
+ * 3. Retire. Once all voters have that state on disk, each makes etcd unable to start. It does so
+ *    only if its own log is not ahead of the state.
+ * 4. Serve. A member starts Raft once a majority of the voters has retired.
+ *
+ * Every step is saved before it is published. Outdated reports are harmless: if etcd committed
+ * more, a member of every majority has a newer log, and all prepare anew. Learners, and a minority
+ * of voters that never started, get the data later through Raft.
+ *
+ * A member acts only on responses from the peer URLs in etcd's log, and accepts a file only if it
+ * has the hash in such a response. A report has no keys or secrets. Any caller that passes peer TLS
+ * and knows etcd's cluster id can read it.
  */
 import { majority } from "../../../core/raft/quorum.ts";
 import type { LogPosition, SwapPlan, MemberReport, SwapMember, SwapStatus } from "./status.ts";
