@@ -104,8 +104,8 @@ export const clusterTime: readonly Mutation[] = [
     edits: [
       {
         file: "src/net/peer/peer-link.ts",
-        from: "this.#streamHeaders = granted",
-        to: "Object.assign(this.#streamHeaders, granted)",
+        from: "this.#capabilities = parseCapabilities(granted)",
+        to: "this.#capabilities = new Set([...this.#capabilities, ...parseCapabilities(granted)])",
       },
     ],
     tests: ["test/net/peer/http-transport.test.ts"],
