@@ -192,6 +192,7 @@ const platformFiles = [
 const purePackages = [
   { importer: "^src/core/kv/", name: "sorted-btree" },
   { importer: "^src/lib/crc32c\\.ts$", name: "crc-32" },
+  { importer: "^src/(lib/yaml|http/values/yaml-problem)\\.ts$", name: "yaml" },
 ];
 const pureNames = purePackages.map(({ name }) => name).join("|");
 const anyPackage = "(^|/)node_modules/";

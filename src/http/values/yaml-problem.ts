@@ -1,19 +1,7 @@
 /** Finds the first error in YAML. The console loads this module with its editor. */
-import {
-  type Document,
-  isAlias,
-  isCollection,
-  isMap,
-  isScalar,
-  parseAllDocuments,
-  visit,
-} from "yaml";
+import { type Document, isAlias, isCollection, isMap, isScalar, visit } from "yaml";
 import { lineAt } from "../../lib/text.ts";
-
-interface Mistake {
-  readonly offset: number;
-  readonly why: string;
-}
+import { syntaxMistake, yamlDocuments, type YamlMistake } from "../../lib/yaml.ts";
 
 /**
  * Returns null if all documents of the text are valid. Unknown tags are allowed. An empty file and
@@ -28,14 +16,11 @@ export function yamlProblem(
   return { line: lineAt(text, Math.min(mistake.offset, text.trimEnd().length)), why: mistake.why };
 }
 
-function firstMistake(text: string, needsCollection: boolean): Mistake | null {
-  // The parser's own check for duplicate keys takes quadratic time.
-  const options = { prettyErrors: false, uniqueKeys: false, intAsBigInt: true };
+function firstMistake(text: string, needsCollection: boolean): YamlMistake | null {
   try {
-    const documents = parseAllDocuments(text, options);
+    const documents = yamlDocuments(text);
     for (const document of documents) {
-      const [error] = document.errors;
-      const mistake = error ? { offset: error.pos[0], why: error.message } : badNameIn(document);
+      const mistake = syntaxMistake(document) ?? badNameIn(document);
       if (mistake !== null) return mistake;
     }
     if (!needsCollection || documents.some(({ contents }) => isCollection(contents))) return null;
@@ -47,9 +32,9 @@ function firstMistake(text: string, needsCollection: boolean): Mistake | null {
 }
 
 /** Finds a duplicate key, or an alias without an anchor. */
-function badNameIn(document: Document): Mistake | null {
+function badNameIn(document: Document): YamlMistake | null {
   const anchors = new Set<string | undefined>();
-  let mistake: Mistake | null = null;
+  let mistake: YamlMistake | null = null;
   visit(document, {
     Node(_, node) {
       anchors.add(node.anchor);

@@ -14,7 +14,7 @@ test.each([
 });
 
 test.each([
-  ["a: 1\nb: [1, 2\n", 2, /must be sufficiently indented and end with a \]/],
+  ["a: 1\nb: [1, 2\n", 2, /this \[ is not closed/],
   ["a:\n\tb: 1\n", 2, /Tabs are not allowed/],
   ["a:\n  b: 1\n c: 2\n", 3, /same column/],
   ["a: 1\n---\nb:\n  c: 1\n  'c': 2\n", 5, /duplicate/],

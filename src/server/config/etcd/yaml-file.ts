@@ -1,7 +1,7 @@
 /** Reads etcd's YAML configuration file. */
-import { parseAllDocuments } from "yaml";
 import { lineAt } from "../../../lib/text.ts";
 import { nearestName } from "../../../lib/parse.ts";
+import { REPLACED_BY_MERGE, syntaxMistake, yamlDocuments } from "../../../lib/yaml.ts";
 import { ConfigError, type RawSetting } from "../config.ts";
 import { etcdFlags } from "./flags.ts";
 import { CLIENT_ALLOWED_CN, type EtcdInput, normalizeValue } from "./sources.ts";
@@ -65,11 +65,11 @@ export function parseConfigFile(text: string, path: string): EtcdInput {
 
 function readSettings(text: string, path: string): EtcdInput {
   const values = new Map<string, RawSetting>();
-  const warnings: string[] = [];
+  const { content, warnings } = parseYaml(text, path);
   const set = (flag: string, [key, value]: Entry) => {
     values.set(flag, valueOf(flag, value, `${key} in ${path}`));
   };
-  const entries = entriesOf(parseYaml(text, path), path);
+  const entries = entriesOf(content, path);
   if (entries.length === 0) warnings.push(`${path} has no settings: the defaults apply`);
   for (const [key, value] of entries) {
     if (TLS_BLOCKS.has(key) || ACCEPTED_KEYS.has(key)) continue;
@@ -108,23 +108,22 @@ function misplacedKeyMessage(key: string, path: string): string {
   );
 }
 
-/** All scalars stay text, so that a name such as `no` or `010` is not converted. */
-function parseYaml(text: string, path: string): unknown {
-  const [document] = parseAllDocuments(text, {
-    schema: "failsafe",
-    customTags: ["null"],
-    merge: true,
-    uniqueKeys: false,
-    prettyErrors: false,
-    logLevel: "silent",
-  });
-  const [error] = document?.errors ?? [];
-  if (error !== undefined) {
-    const line = lineAt(text, error.pos[0]);
-    throw new ConfigError(`${path} is not valid YAML (line ${line}): ${error.message}`);
+function parseYaml(text: string, path: string): { content: unknown; warnings: string[] } {
+  const [document] = yamlDocuments(text);
+  if (document === undefined) return { content: null, warnings: [] };
+  const mistake = syntaxMistake(document);
+  if (mistake !== null) {
+    const line = lineAt(text, mistake.offset);
+    throw new ConfigError(`${path} is not valid YAML (line ${line}): ${mistake.why}`);
   }
   try {
-    return document?.toJS() ?? null;
+    const content: unknown = document.toJS();
+    const replaced = document.warnings.filter(({ code }) => code === REPLACED_BY_MERGE);
+    const warnings = replaced.map(({ pos, message: key }) => {
+      const merge = `the "<<" in line ${lineAt(text, pos[0])}`;
+      return `${path}: as in etcd, ${merge} replaces the earlier value of ${JSON.stringify(key)}`;
+    });
+    return { content, warnings };
   } catch (cause) {
     throw new ConfigError(`${path} is not valid YAML: ${(cause as Error).message}`, { cause });
   }
