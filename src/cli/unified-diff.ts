@@ -3,14 +3,14 @@ import { Buffer } from "node:buffer";
 import type { Step } from "../client/undo.ts";
 import { mapPair, type Pair } from "../http/values/compared-texts.ts";
 import { diffTexts, type Hunk, isText } from "../http/values/value-diff.ts";
-import { oneLine, unicodeEscape } from "../lib/text.ts";
+import { escapeBeside, escapeInvisible } from "../lib/invisible.ts";
+import { oneLine } from "../lib/text.ts";
 import { type Change, lacksPrevious } from "./commands/watch.ts";
 import {
   type Colour,
   decodeUtf8,
   displayKey,
   displayValue,
-  escapeForTerminal,
   type Output,
   type Result,
 } from "./output.ts";
@@ -25,8 +25,6 @@ interface Version {
 const CONTEXT_LINES = 3;
 const NO_NEWLINE = "\\ No newline at end of value";
 const COLOURS: Readonly<Record<string, Colour>> = { "-": "red", "+": "green", "\\": "yellow" };
-/** Two lines that differ only in one of these would look the same. */
-const INVISIBLE = /[\u00a0\u200b\u2028\u2029\ufeff]/g;
 
 /** The change must have been read with its previous value. */
 export function diffOfChange(change: Change): string[] {
@@ -88,9 +86,17 @@ export function printWithDiff(
   { text, data, raw }: Result,
   lines: readonly string[],
 ): Promise<void> {
+  const signed = (sign: string): string[] =>
+    lines.filter((line) => line.startsWith(sign)).map((line) => line.slice(1));
+  const escapers = new Map([
+    ["-", escapeBeside(signed("+"))],
+    ["+", escapeBeside(signed("-"))],
+  ]);
   const shown = lines.map((line) => {
-    const escaped = escapeForTerminal(line).replace(INVISIBLE, unicodeEscape);
-    const colour = COLOURS[line.charAt(0)];
+    const sign = line.charAt(0);
+    const escape = escapers.get(sign);
+    const escaped = escape === undefined ? escapeInvisible(line) : sign + escape(line.slice(1));
+    const colour = COLOURS[sign];
     return colour === undefined ? escaped : output.colourize(colour, escaped);
   });
   const diff = `${lines.join("\n")}\n`;

@@ -46,6 +46,7 @@ export const PACKAGE_FILES: ReadonlyMap<string, PackageFile> = new Map<string, P
 
 /** The TypeScript modules that the console imports. The command line shares most of them. */
 export const SHARED_FILES: ReadonlyMap<string, string> = new Map([
+  ["invisible.js", "../lib/invisible.ts"],
   ["json-problem.js", "../lib/json-problem.ts"],
   ["json-tree.js", "values/json-tree.ts"],
   ["undo.js", "../client/undo.ts"],

@@ -14,14 +14,15 @@ export function printable(text: string, charactersMax: number): string {
 
 /** Escapes control characters, which would move the cursor, or break or reorder the line. */
 export function oneLine(text: string): string {
-  return text.replace(/[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, (control) => {
-    const escaped = JSON.stringify(control).slice(1, -1);
-    return escaped === control ? unicodeEscape(control) : escaped;
-  });
+  return text.replace(/[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, escapeCharacter);
 }
 
-export function unicodeEscape(character: string): string {
-  return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
+/** Writes one code point as an escape of JavaScript, such as `\t` or `\u00a0`. */
+export function escapeCharacter(character: string): string {
+  const escaped = JSON.stringify(character).slice(1, -1);
+  if (escaped !== character) return escaped;
+  const digits = (character.codePointAt(0) ?? 0).toString(16).padStart(4, "0");
+  return digits.length > 4 ? `\\u{${digits}}` : `\\u${digits}`;
 }
 
 /** The number of the line that contains the character at `offset`. */

@@ -67,6 +67,7 @@ test.each([
   ['{"a":1}', '{"a": 1}', ["\\ Only the spacing differs.", '-{"a":1}', '+{"a": 1}']],
   ["[1,2]", "[\n\t1,\n\t3\n]", ["\\ The spacing differs too.", "-  2", "+  3"]],
   ["[\n\t1,\n\t2\n]", "[\n\t1,\n\t3\n]", ["-\t2", "+\t3"]],
+  ["[1]", "\ufeff[2]", ["-[", "-  1", "+\ufeff[", "+  2"]],
   ['{"a":1}', '{"a":1,}', ['-{"a":1}', '+{"a":1,}']],
   ["a\n", "a\r\n", ["\\ Only the line endings differ: LF, then CRLF.", "-a", "+a\r"]],
   ["a\nb\n", "a\r\nc\r\n", ["\\ The line endings differ too: LF, then CRLF.", "-b", "+c"]],

@@ -61,7 +61,9 @@ function asFields(texts: Pair<string>): ComparedTexts | null {
   }
   const [before, after] = mapPair(texts, (text) => (text === "" ? "" : jsonTree(text)));
   if (before === undefined || after === undefined) return null;
-  const indented = mapPair([before, after], indentJson);
+  const indented = mapPair([before, after], (tree, side) => {
+    return (texts[side].startsWith("\ufeff") ? "\ufeff" : "") + indentJson(tree);
+  });
   if (indented[0] === indented[1]) return { texts, isByFields: false, note: ONLY_SPACING };
   const note = layouts.size > 1 ? "The spacing differs too." : null;
   return { texts: indented, isByFields: true, note };
