@@ -72,6 +72,75 @@ describe.skipIf(browserPath === null)("the console", () => {
     expect([await ui.page.locator("img").count(), ui.errors]).toEqual([0, []]);
   });
 
+  test("shows what differs between lines that look alike, and scrolls to it", async () => {
+    const { browser, url, api } = await start();
+    const ui = await ConsolePage.open(browser, `${url}/ui#/keys`);
+    const long = "word ".repeat(4_000);
+    const cases = [
+      ["a b", "a\u00a0b\u200b", ["a b", "a\\u00a0b\\u200b"]],
+      ["\ta", " a", ["\\ta", " a"]],
+      ["a␍", "a\r", ["a␍", "a\\r"]],
+      ["می\u200cرود 1", "می\u200cرود 2", ["می\u200cرود 1", "می\u200cرود 2"]],
+      [`${long}${long}`, `${long}new${long}`, null],
+    ];
+    for (const [at, [before, after, lines]] of cases.entries()) {
+      for (const value of [before, after]) await api("PUT", `/v1/kv/k${at}`, { value });
+      await ui.go(`#/keys?key=k${at}&view=history`);
+      await ui.shows(`k${at}`, ".pane");
+      await ui.click("Show diff", 'tr:has(a:text-is("Version 2"))');
+      await ui.page.locator("dialog .added").waitFor();
+      const changed = ui.page.locator("pre:is(.removed, .added)");
+      if (lines !== null) expect(await changed.allTextContents()).toEqual([...lines, ...lines]);
+      const mark = ui.page.locator("dialog .added b");
+      const isOnTop = (element) => {
+        const { x, y } = element.getClientRects()[0];
+        return element.ownerDocument.elementFromPoint(x + 2, y + 2) === element;
+      };
+      await expect.poll(() => mark.evaluate(isOnTop)).toBe(true);
+      await capture(ui, `alike-${at}`);
+      await ui.confirm("Close");
+    }
+  });
+
+  test("continues a key's history past deletes, also if the key is gone", async () => {
+    const { browser, url, api } = await start();
+    const put = (value, rest = {}) => api("PUT", "/v1/kv/app/db", { value, ...rest });
+    for (let round = 1; round <= 4; round++) {
+      for (const pool of [200, 2]) await put(`round = ${round}\npool = ${pool}\n`);
+      await api("DELETE", "/v1/kv?prefix=app/");
+      // The search for a delete must cross several of its spans.
+      for (let at = 0; round === 3 && at < 250; at++) await api("PUT", "/v1/kv/x", { value: "" });
+    }
+    const ui = await ConsolePage.open(browser, `${url}/ui#/keys?key=app/db`);
+    await ui.page.getByRole("link", { name: "History" }).click();
+    const rows = () => ui.page.locator(".view tbody th").allTextContents();
+    const life = ["Deleted", "Version 2", "Version 1"];
+    await expect.poll(rows).toEqual([...life, ...life, ...life, "Deleted"]);
+    await capture(ui, "deleted");
+    await ui.click("Next", ".view");
+    await expect.poll(rows).toEqual(life.slice(1));
+    await ui.click("Previous", ".view");
+
+    const { revision } = await put("brief", { ttl: 0.1 });
+    await expect.poll(async () => (await rows()).slice(0, 2)).toEqual(["Expired", "Version 1"]);
+    await ui.click("Show diff", 'tr:has(a:text-is("Deleted")):has-text("round = 4")');
+    await ui.shows("pool = 2", "dialog .removed");
+    await capture(ui, "deleted-diff");
+    await ui.confirm("Undo from here");
+    await ui.confirm("Enable editing and undo");
+    await ui.shows("round = 4", ".value");
+    await ui.page.getByRole("link", { name: "History" }).click();
+    await ui.shows(/^Version 1Createdround = 4 pool = 2 /, "tbody tr:first-child");
+    await ui.shows(/^Version 2.*pool = 200/, "tr");
+
+    await api("POST", "/v1/admin/compact", { revision });
+    await ui.page.reload();
+    await expect.poll(rows).toEqual(["Version 1", "Expired", "Version 1"]);
+    await ui.go("#/keys?key=never&view=history");
+    await ui.shows("The history has no version of it");
+    expect(ui.errors).toEqual([]);
+  });
+
   test("hides values in every list, also after a reload and at another address", async () => {
     const { browser, url, api } = await start();
     for (const value of ["s3cret-1", "s3cret-2"]) await api("PUT", "/v1/kv/db/password", { value });

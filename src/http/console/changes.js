@@ -18,10 +18,15 @@ const SPAN_GROWTH = 4;
 /** The rest of a larger change is skipped. */
 const COUNTED_MAX = 10_000;
 
+/** The extent of the history, including the console's own writes. */
+export function readCurrentHistory(signal) {
+  return readHistory({ min_revision: state.minRevision }, signal);
+}
+
 /** Returns one row for each revision after `since` and up to `until`, oldest first. */
-async function readSpan(target, { since, until }, signal) {
+async function readSpan(target, { since, until, events }, signal) {
   const rows = [];
-  for await (const { key, what, revision } of eventsOf(target, { since }, signal)) {
+  for await (const { key, what, revision } of eventsOf(target, { since, events }, signal)) {
     if (revision > until || (key === undefined && revision === until)) break;
     if (key === undefined) continue;
     if (rows.at(-1)?.revision !== revision) rows.push({ revision, key, what, keys: 0 });
@@ -31,23 +36,38 @@ async function readSpan(target, { since, until }, signal) {
       row.key = parentFolders(row.key.slice(0, -1)).at(-1) ?? "";
     }
     if (++row.keys < COUNTED_MAX) continue;
-    return [...rows, ...(await readSpan(target, { since: revision, until }, signal))];
+    return [...rows, ...(await readSpan(target, { since: revision, until, events }, signal))];
   }
   return rows;
 }
 
-/** Adds the changes since `known` was read. The rows are newest first. */
-async function readRecent(target, known, signal) {
-  const history = await readHistory({ min_revision: state.minRevision }, signal);
-  const { current_revision: current, oldest_revision: oldest } = history;
-  const floor = Math.max(known.current, oldest);
+/** Reads the rows after `floor`, newest first, until it has the `wanted` number. */
+async function readBackwards(target, { floor, until: newest, wanted, events }, signal) {
   const rows = [];
   let span = FIRST_SPAN;
-  for (let until = current; until > floor && rows.length < ROWS_MAX; span *= SPAN_GROWTH) {
+  for (let until = newest; until > floor && rows.length < wanted; span *= SPAN_GROWTH) {
     const since = Math.max(floor, until - span);
-    rows.push(...(await readSpan(target, { since, until }, signal)).slice(-ROWS_MAX).reverse());
+    const found = await readSpan(target, { since, until, events }, signal);
+    rows.push(...found.slice(-wanted).reverse());
     until = since;
   }
+  return rows;
+}
+
+/** The row of the key's last delete or expiry after `floor` and up to `until`, or null. */
+export async function readLastRemoval(key, { floor, until }, signal) {
+  const history = await readCurrentHistory(signal);
+  const range = { floor: Math.max(floor, history.oldest_revision), until };
+  const search = { ...range, wanted: 1, events: "delete,expire" };
+  return (await readBackwards({ key }, search, signal))[0] ?? null;
+}
+
+/** Adds the changes since `known` was read. The rows are newest first. */
+async function readRecent(target, known, signal) {
+  const history = await readCurrentHistory(signal);
+  const { current_revision: current, oldest_revision: oldest } = history;
+  const floor = Math.max(known.current, oldest);
+  const rows = await readBackwards(target, { floor, until: current, wanted: ROWS_MAX }, signal);
   const all = [...rows, ...known.rows].filter(({ revision }) => revision > oldest);
   return { current: Math.max(current, known.current), rows: all.slice(0, ROWS_MAX) };
 }

@@ -1,7 +1,7 @@
 /** Two values side by side, with the lines that differ highlighted. */
-import { html, useMemo } from "./html.js";
+import { html, useEffect, useMemo, useRef } from "./html.js";
 import { hexDump, decodeUtf8 } from "./bytes.js";
-import { revealInvisible } from "./exact-text.js";
+import { revealChanges, revealInvisible } from "./exact-text.js";
 import { bytes, plural } from "./format.js";
 import { useSlice } from "./hooks.js";
 import { Pager } from "./components.js";
@@ -42,21 +42,28 @@ export function rowsOfBlock({ lines: [left, right], ...about }) {
   return Array.from({ length }, (_, at) => ({ ...about, lines: [left[at], right[at]] }));
 }
 
+function revealBlock(block) {
+  const { isChanged, lines } = block;
+  const shown = isChanged ? revealChanges(lines) : lines.map((own) => own.map(revealInvisible));
+  return { ...block, lines: shown };
+}
+
 /** Each hunk starts with a row that has its `heading`, unless it starts at the first line. */
 function rowsOf({ hunks, firstLine }) {
   return hunks.flatMap(({ starts, blocks }) => {
     const line = firstLine + starts[1] + 1;
     const { section } = blocks.find(({ isChanged }) => isChanged);
     const heading = `From line ${line}${section && `, with a change in ${section}`}`;
-    return [...(line > 1 ? [{ heading }] : []), ...blocks.flatMap(rowsOfBlock)];
+    const rows = blocks.map(revealBlock).flatMap(rowsOfBlock);
+    return [...(line > 1 ? [{ heading }] : []), ...rows];
   });
 }
 
-/** One of two changed lines, in which the part that differs is marked. */
+/** One of two changed lines from `revealChanges`, in which the part that differs is marked. */
 export function ChangedLine({ lines, side }) {
   const own = lines[side];
   const ending = !own.endsWith("\n") && html`<small> (no final newline)</small>`;
-  const both = lines.map((line = own) => Array.from(revealInvisible(line.replace(/\n$/, ""))));
+  const both = lines.map((line = own) => Array.from(line.replace(/\n$/, "")));
   const { starts, ends } = changedSpan(both);
   const part = (from, to) => both[side].slice(from, to).join("");
   const changed = part(starts[side], ends[side]);
@@ -67,10 +74,18 @@ function Row({ heading, lines, isChanged }) {
   if (heading) return html`<p class="skipped">${revealInvisible(heading)}</p>`;
   return lines.map((line, side) => {
     if (line === undefined) return html`<pre class="wide-only"></pre>`;
-    if (!isChanged)
-      return html`<pre class=${side === 0 && "wide-only"}>${revealInvisible(line)}</pre>`;
+    if (!isChanged) return html`<pre class=${side === 0 && "wide-only"}>${line}</pre>`;
     return html`<pre class=${SIDES[side]}><${ChangedLine} lines=${lines} side=${side} /></pre>`;
   });
+}
+
+/** Long lines wrap, which can push the first change out of a box that scrolls. */
+function scrollToChange(box) {
+  const line = box?.querySelector(".removed, .added");
+  if (!line) return;
+  const mark = line.querySelector("b") ?? line.nextElementSibling?.querySelector("b") ?? line;
+  const top = mark.getBoundingClientRect().top - box.getBoundingClientRect().top + box.scrollTop;
+  box.scrollTop = top > 0.8 * box.clientHeight ? top - box.clientHeight / 2 : 0;
 }
 
 /** `left` and `right` are byte strings, or null for a key that does not exist. */
@@ -78,10 +93,12 @@ export function Comparison({ left, right, titles }) {
   const diff = useMemo(() => diffOf([left, right]), [left, right]);
   // The page is redrawn several times a second, but elements that stay the same are skipped.
   const rows = useMemo(() => rowsOf(diff).map((row) => html`<${Row} ...${row} />`), [diff]);
-  const { shown, pager } = useSlice(rows, PAGE);
+  const { shown, offset, pager } = useSlice(rows, PAGE);
+  const box = useRef(null);
+  useEffect(() => scrollToChange(box.current), [diff, offset]);
   if (left === right) return html`<p class="empty">There is no difference.</p>`;
   return html`
-    <div class="comparison" tabindex="0" role="group" aria-label="Comparison">
+    <div class="comparison" ref=${box} tabindex="0" role="group" aria-label="Comparison">
       ${[left, right].map((value, side) => {
         const about =
           value === null ? "no key" : `${plural(diff.counts[side], "line")} ${SIDES[side]}`;

@@ -1,11 +1,23 @@
 /** Shows and edits text exactly. Browsers would hide characters and convert line endings. */
+import { escapeBeside, escapeInvisible } from "./invisible.js";
+
+/** The control characters of ASCII have symbols, such as ␍. */
+function symbolOf(character) {
+  if (character >= " ") return escapeInvisible(character);
+  return String.fromCharCode(0x2400 + character.charCodeAt(0));
+}
 
 /** Replaces characters that are invisible, or that reorder the text, by visible symbols. */
 export function revealInvisible(text) {
-  return text.replace(/(?![\n\t])[\p{Cc}\u202a-\u202e\u2066-\u2069\ufeff]/gu, (character) => {
-    const code = character.charCodeAt(0);
-    if (code < 0x20) return String.fromCharCode(0x2400 + code);
-    return `\\u${code.toString(16).padStart(4, "0")}`;
+  return escapeInvisible(text, symbolOf);
+}
+
+/** Reveals the removed and the added lines of a diff, so that different ones look different. */
+export function revealChanges(sides) {
+  const bare = sides.map((lines) => lines.map((line) => line.replace(/\n$/, "")));
+  return sides.map((lines, side) => {
+    const reveal = escapeBeside(bare[1 - side], symbolOf);
+    return lines.map((line, at) => reveal(bare[side][at]) + (line.endsWith("\n") ? "\n" : ""));
   });
 }
 
@@ -14,30 +26,74 @@ export function normalizeLineEndings(text) {
   return text.replace(/\r\n?/g, "\n");
 }
 
-/**
- * Applies an edit to the original text. Line endings outside the edited part are preserved, and new
- * lines use the original's first line ending.
- */
-export function applyEdit(original, edited) {
-  if (!original.includes("\r")) return edited;
-  const before = normalizeLineEndings(original);
-  const shared = Math.min(before.length, edited.length);
-  let head = 0;
-  while (head < shared && before[head] === edited[head]) head += 1;
-  let tail = 0;
-  while (head + tail < shared && before.at(-1 - tail) === edited.at(-1 - tail)) tail += 1;
-  const ending = /\r?\n/.exec(original)?.[0] ?? "\n";
-  const middle = edited.slice(head, edited.length - tail).replaceAll("\n", ending);
-  const [from, to] = [head, before.length - tail].map((count) => offsetIn(original, count));
-  const start = original.slice(0, from);
-  const rest = middle + original.slice(to);
-  // A lone CR and an LF that now follows it must remain two line endings.
-  return start + (start.endsWith("\r") && rest.startsWith("\n") ? "\n" : "") + rest;
+/** `all` has the ending of each line. `usual` is that of a new line. */
+export function lineEndingsOf(text) {
+  return { all: text.match(/\r\n?|\n/g) ?? [], usual: /\r?\n/.exec(text)?.[0] ?? "\n" };
 }
 
-/** The offset after `count` characters, where CRLF counts as one. */
-function offsetIn(text, count) {
-  let offset = 0;
-  for (let left = count; left > 0; left -= 1) offset += text.startsWith("\r\n", offset) ? 2 : 1;
-  return offset;
+/** Gives the lines of a normalized text their endings. */
+export function withLineEndings(text, { all }) {
+  if (all.every((ending) => ending === "\n")) return text;
+  const lines = text.split("\n");
+  const ended = lines.map((line, at) => {
+    // A lone CR and an LF that now follows it must remain two line endings.
+    const wouldJoin = all[at] === "\r" && lines[at + 1] === "" && all[at + 1] === "\n";
+    return line + (wouldJoin ? "\r\n" : (all[at] ?? ""));
+  });
+  return ended.join("");
+}
+
+function countLineFeeds(text) {
+  return text.split("\n").length - 1;
+}
+
+/** Narrows an edit to the line feeds between its first and its last difference. */
+function changedLineFeeds({ line, removed, inserted }) {
+  const shared = Math.min(removed.length, inserted.length);
+  let head = 0;
+  while (head < shared && removed[head] === inserted[head]) head += 1;
+  let tail = 0;
+  while (head + tail < shared && removed.at(-1 - tail) === inserted.at(-1 - tail)) tail += 1;
+  const inside = (text) => countLineFeeds(text.slice(head, text.length - tail));
+  const start = line + countLineFeeds(removed.slice(0, head));
+  return { start, end: start + inside(removed), added: inside(inserted) };
+}
+
+/**
+ * The line endings after the edits `{ line, removed, inserted }` of a normalized text, which are in
+ * order. New lines reuse the endings that the edits remove, so a line that is moved keeps its own.
+ */
+export function endingsAfter(endings, edits) {
+  const { all, usual } = endings;
+  const spans = edits.map(changedLineFeeds).filter(({ start, end, added }) => end + added > start);
+  if (spans.length === 0) return endings;
+  const spare = spans.flatMap(({ start, end }) => all.slice(start, end)).reverse();
+  const parts = spans.flatMap(({ start, added }, at) => [
+    all.slice(spans[at - 1]?.end ?? 0, start),
+    Array.from({ length: added }, () => spare.pop() ?? usual),
+  ]);
+  return { all: [...parts, all.slice(spans.at(-1).end)].flat(), usual };
+}
+
+/** Applies one edit of a textarea, which reports only its whole text, normalized. */
+export function applyEdit(original, edited) {
+  const edit = { line: 0, removed: normalizeLineEndings(original), inserted: edited };
+  return withLineEndings(edited, endingsAfter(lineEndingsOf(original), [edit]));
+}
+
+/**
+ * Gives a text the layout of `formatted`, which has the same characters apart from white space. The
+ * text's start and end stay, and so does the ending of each line that remains.
+ */
+export function withLayout(text, formatted) {
+  const endOfEachLine = (normalized) => {
+    let count = 0;
+    return normalized.split("\n").map((line) => (count += line.replace(/\s/g, "").length));
+  };
+  const { all, usual } = lineEndingsOf(text);
+  const places = endOfEachLine(normalizeLineEndings(text));
+  const endingAt = new Map(all.map((ending, at) => [places[at], ending]).reverse());
+  const kept = endOfEachLine(formatted).map((place) => endingAt.get(place) ?? usual);
+  const inner = withLineEndings(formatted, { all: kept.slice(0, -1) });
+  return text.slice(0, text.search(/\S/)) + inner + text.slice(text.trimEnd().length);
 }

@@ -46,9 +46,7 @@ export function KeyPane() {
       isPast && view === "compare"
         ? html`<${Comparison} left=${item?.value ?? null} right=${now.data?.value ?? null}
             titles=${[`Revision ${withTime(revision)}`, "Current"]} />`
-        : item
-          ? html`<${Views} item=${item} />`
-          : item === null && html`<p class="empty">This key does not exist${when}.</p>`
+        : item !== undefined && html`<${Views} item=${item} when=${when} />`
     }
     ${revision === null && html`<${Changes} target=${{ key }} />`}
   `;
@@ -112,13 +110,19 @@ function askToDelete({ key, revision }) {
   });
 }
 
-function Views({ item }) {
+/** `item` is null if the key does not exist. */
+function Views({ item, when }) {
   const { key, revision, view } = state.route;
+  const ofValue = useViews(item?.value ?? "");
+  const missing = () => html`<p class="empty">This key does not exist${when}.</p>`;
+  // The rows of a cluster that was replaced must not be kept.
+  const history = () => html`<${History} key=${state.overview?.cluster.id} item=${item} />`;
   const views = [
-    ...useViews(item.value),
-    { name: "history", title: "History", show: () => html`<${History} item=${item} />` },
+    ...(item === null ? [{ name: "value", title: "Value", show: missing }] : ofValue),
+    { name: "history", title: "History", show: history },
   ];
-  const shown = views.find(({ name }) => name === view) ?? (state.hidesValues ? HIDDEN : views[0]);
+  const first = state.hidesValues && item !== null ? HIDDEN : views[0];
+  const shown = views.find(({ name }) => name === view) ?? first;
   return html`
     <nav class="tabs views" aria-label="Views of the value">
       ${views.map(({ name, title }) => {

@@ -6,6 +6,7 @@ import { useSlice } from "./hooks.js";
 import { jsonTree } from "./json-tree.js";
 import { kubernetesObject } from "./kubernetes.js";
 import { Facts, Pager } from "./components.js";
+import { excerpt } from "./value-diff.js";
 
 const TEXT_PAGE = 100_000;
 const HEX_PAGE = 4_096;
@@ -23,8 +24,7 @@ export function previewOf({ value }) {
   if (kind !== undefined) return html`<span class="badge">${revealInvisible(kind)}</span>`;
   const text = decodeUtf8(value);
   if (text === null) return `${hexOf(value.slice(0, 8))}${value.length > 8 ? " …" : ""}`;
-  const start = revealInvisible(text.slice(0, PREVIEW_CHARS).replace(/\s+/g, " "));
-  return text.length > PREVIEW_CHARS ? `${start}…` : start;
+  return revealInvisible(excerpt(text, "", PREVIEW_CHARS).replace(/[ \t\r\n]+/g, " "));
 }
 
 /** The views that fit a value, the best one first: `{ name, title, show }`. */
