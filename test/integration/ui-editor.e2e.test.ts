@@ -33,7 +33,7 @@ describe.skipIf(browserPath === null)("the editor", () => {
     for (const [way, enter] of Object.entries({ typed: (text) => ui.type(text), loaded: load })) {
       for (const [name, present, [text, message]] of [
         ["new.json", null, BAD_JSON],
-        ["broken.JSON", "{", BAD_JSON],
+        ["upper.JSON", "{}", BAD_JSON],
         ["object", '\ufeff{"a":1}', BAD_JSON],
         ["new.yml", null, BAD_YAML],
         ["mapping", "# settings\na: 1\n", BAD_YAML],
@@ -87,6 +87,69 @@ describe.skipIf(browserPath === null)("the editor", () => {
     await ui.shows(BAD_JSON[1], ".problem");
     await load(BAD_YAML[0], "values.yaml");
     await ui.shows(BAD_YAML[1], ".problem");
+  });
+
+  test("only warns while the stored value fails the check too", async () => {
+    const { ui, edit, read } = await open();
+    for (const [key, value] of [
+      ["comments.json", '// pool\n{"size": 1}'],
+      ["template.yaml", "{{- if .on }}\nsize: 1\n{{- end }}\n"],
+    ]) {
+      await edit(key, value);
+      await ui.type(value.replace("1", "2"));
+      await ui.shows(/Invalid .* in line \d.* you can save/, ".warning");
+      await capture(ui, "warning");
+      await ui.save();
+      expect((await read(key)).value).toBe(value.replace("1", "2"));
+    }
+    await edit("repaired.json", "{");
+    await ui.type("{}");
+    await ui.page.keyboard.press("ControlOrMeta+s");
+    await ui.shows("Saved repaired.json");
+    await ui.page.keyboard.type(",");
+    await ui.button("Save anyway…").waitFor();
+  });
+
+  test("stores what is typed, through its search, Enter and Indent", async () => {
+    const { ui, edit, read } = await open();
+    const { keyboard } = ui.page;
+    const field = (name) => ui.page.locator(`input[name=${name}]`);
+    const replaceAll = async (from, to, isRegexp = false) => {
+      await ui.click("Find");
+      await field("re").setChecked(isRegexp);
+      await field("search").pressSequentially(from);
+      await field("replace").pressSequentially(to);
+      await ui.click("replace all");
+    };
+    const cases = [
+      ["/d\r\nb\n/d\r\n", () => replaceAll("/d", "C:\\temp"), "C:\\temp\r\nb\nC:\\temp\r\n"],
+      ["2 m²", () => replaceAll("2", "3"), "3 m²"],
+      ["a,b\r\n", () => replaceAll("(a),", "$1\\n", true), "a\r\nb\r\n"],
+      ["\ufeff\ta", () => keyboard.press("Enter"), "\n\ufeff\ta"],
+      ['\ufeff{\r\n"a":1\n}\n\n', () => ui.click("Indent"), '\ufeff{\r\n  "a": 1\n}\n\n'],
+    ];
+    for (const [at, [value, act, saved]] of cases.entries()) {
+      await edit(`key${at}`, value);
+      await act();
+      await ui.save();
+      expect((await read(`key${at}`)).value).toBe(saved);
+    }
+    expect(ui.errors).toEqual([]);
+  });
+
+  test("saves with Ctrl+S in any keyboard layout", async () => {
+    const { ui, edit } = await open();
+    await edit("key", "one");
+    await ui.type("two");
+    const saves = (keys) =>
+      ui.page.locator(".cm-content").evaluate((content, init) => {
+        const options = { bubbles: true, composed: true, cancelable: true, ctrlKey: true };
+        return !content.dispatchEvent(new KeyboardEvent("keydown", { ...options, ...init }));
+      }, keys);
+    expect(await saves({ key: "ś", code: "KeyS", altKey: true })).toBe(false);
+    expect(await saves({ key: "o", code: "KeyS" })).toBe(false);
+    expect(await saves({ key: "ы", code: "KeyS" })).toBe(true);
+    await ui.shows("Saved key");
   });
 
   test("searches the whole value, and keeps its cursor after Ctrl+S", async () => {

@@ -1,9 +1,9 @@
 /** CodeMirror and the parsers. They are loaded only when editing is enabled. */
-import { defaultKeymap, history, historyKeymap } from "./lib/codemirror-commands.js";
+import { defaultKeymap, historyKeymap } from "./lib/codemirror-commands.js";
 import { json, jsonLanguage } from "./lib/codemirror-lang-json.js";
 import { yaml } from "./lib/codemirror-lang-yaml.js";
 import { bracketMatching, HighlightStyle, syntaxHighlighting } from "./lib/codemirror-language.js";
-import { openSearchPanel, search, searchKeymap } from "./lib/codemirror-search.js";
+import { openSearchPanel, searchKeymap } from "./lib/codemirror-search.js";
 import { Compartment } from "./lib/codemirror-state.js";
 import {
   EditorView,
@@ -13,6 +13,8 @@ import {
   lineNumbers,
 } from "./lib/codemirror-view.js";
 import { tags } from "./lib/lezer-highlight.js";
+import { breakLine, exactEditing, exactTextOf, replacement } from "./editor-state.js";
+import { INVISIBLE } from "./invisible.js";
 
 export { yamlProblem } from "./yaml-problem.js";
 
@@ -61,7 +63,7 @@ export function jsonErrorOffset(text) {
   }
 }
 
-/** Creates an editor in `host`. Its text has only LF line endings. */
+/** Creates an editor in `host`. Its text is exact, with all line endings. */
 export function createEditor(host, { text, onInput }) {
   // In a shadow root, CodeMirror uses constructed style sheets. In the document it would use a
   // style element, which the Content-Security-Policy forbids.
@@ -74,18 +76,18 @@ export function createEditor(host, { text, onInput }) {
     extensions: [
       lineNumbers(),
       highlightActiveLineGutter(),
-      highlightSpecialChars(),
-      history(),
+      highlightSpecialChars({ specialChars: new RegExp(INVISIBLE, "gu") }),
+      exactEditing(text),
       bracketMatching(),
       syntaxHighlighting(colors),
-      search({ top: true }),
+      keymap.of([{ key: "Enter", run: breakLine, shift: breakLine }]),
       keymap.of([...searchKeymap, ...defaultKeymap, ...historyKeymap]),
       language.of([]),
       theme,
       EditorView.lineWrapping,
       EditorView.contentAttributes.of({ "aria-label": "Value" }),
       EditorView.updateListener.of((update) => {
-        if (update.docChanged) onInput(update.state.doc.toString());
+        if (update.docChanged) onInput(exactTextOf(update.state));
       }),
     ],
   });
@@ -96,10 +98,8 @@ export function createEditor(host, { text, onInput }) {
     setFormat(format) {
       view.dispatch({ effects: language.reconfigure(LANGUAGES[format]?.() ?? []) });
     },
-    setText(insert) {
-      const { doc } = view.state;
-      if (doc.toString() !== insert)
-        view.dispatch({ changes: { from: 0, to: doc.length, insert } });
+    setText(wanted) {
+      if (exactTextOf(view.state) !== wanted) view.dispatch(replacement(view.state, wanted));
     },
   };
 }

@@ -1,5 +1,6 @@
 /** The text field of the editor: CodeMirror, or a textarea if that could not be loaded. */
 import { html, useLayoutEffect, useRef } from "./html.js";
+import { textAfterEdit } from "./draft.js";
 import { normalizeLineEndings } from "./exact-text.js";
 import { change } from "./store.js";
 
@@ -17,23 +18,24 @@ export function loadCodeEditor() {
   return loading;
 }
 
-/** The ref `editor` receives the result of `createEditor`. `hasName` is true for a new key. */
-export function CodeField({ text, format, onInput, editor, hasName }) {
+/** The ref `editor` receives the result of `createEditor`. */
+export function CodeField({ draft, format, onInput, editor }) {
+  const { text } = draft;
+  const hasName = draft.key === null;
   const host = useRef(null);
   void loadCodeEditor();
   useLayoutEffect(() => {
     if (!codeEditor) return undefined;
-    const options = { text: normalizeLineEndings(text), onInput };
-    editor.current = codeEditor.createEditor(host.current, options);
+    editor.current = codeEditor.createEditor(host.current, { text, onInput });
     return editor.current.destroy;
   }, [codeEditor]);
   useLayoutEffect(() => {
     editor.current?.setFormat(format);
     if (document.activeElement.id !== "key-name") editor.current?.focus();
   }, [codeEditor, format, hasName]);
-  useLayoutEffect(() => editor.current?.setText(normalizeLineEndings(text)), [text]);
+  useLayoutEffect(() => editor.current?.setText(text), [text]);
   if (codeEditor !== null) return html`<div class="code" ref=${host}></div>`;
   return html`<textarea class="code" aria-label="Value" spellcheck=${false}
     value=${normalizeLineEndings(text)}
-    onInput=${({ target }) => onInput(target.value)}></textarea>`;
+    onInput=${({ target }) => onInput(textAfterEdit(draft, target.value))}></textarea>`;
 }

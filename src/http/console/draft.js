@@ -67,7 +67,7 @@ export function isModified(draft) {
   return draftValue(draft) !== initial.value;
 }
 
-/** The exact text after an edit. The editor reports all line endings as LF. */
+/** The exact text after an edit in a textarea, which reports all line endings as LF. */
 export function textAfterEdit({ text, initial }, edited) {
   // Undo must also restore mixed line endings.
   if (text !== initial.text && edited === normalizeLineEndings(initial.text)) return initial.text;

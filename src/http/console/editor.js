@@ -12,11 +12,11 @@ import {
   FORMATS,
   convertFormat,
   draftKey,
-  textAfterEdit,
   ttlError,
   draftValue,
   valueError,
 } from "./draft.js";
+import { withLayout } from "./exact-text.js";
 import { bytes } from "./format.js";
 import { useCurrent } from "./hooks.js";
 import { indentJson, jsonTree } from "./json-tree.js";
@@ -34,8 +34,14 @@ function update(patch) {
   if (state.draft !== null) change({ draft: { ...state.draft, ...patch } });
 }
 
-function onEdit(edited) {
-  update({ text: textAfterEdit(state.draft, edited) });
+function onEdit(text) {
+  update({ text });
+}
+
+function isSaveKey({ key, code, ctrlKey, metaKey, altKey }) {
+  // A layout such as Russian has no S. Windows reports AltGr, which types letters, as Ctrl+Alt.
+  const isS = /^[ -~]$/.test(key) ? /s/i.test(key) : code === "KeyS" && !altKey;
+  return isS && (ctrlKey || metaKey);
 }
 
 /** The key's current state: null if it does not exist, undefined while loading. */
@@ -50,7 +56,7 @@ export function Editor({ draft }) {
   const editor = useRef(null);
   const [{ error, isSaving }, setStatus] = useState({ error: null, isSaving: false });
   const unreadable = useMemo(() => valueError(draft), [draft.text, draft.format]);
-  const syntax = useSyntax(draft, unreadable === null);
+  const syntax = useSyntax(draft, item, unreadable === null);
   const problem = unreadable ?? ttlError(draft);
   const isStale = !isSaving && item !== undefined && (item?.revision ?? 0) !== draft.revision;
   const isReady = problem === null && !isStale && !isSaving;
@@ -66,7 +72,7 @@ export function Editor({ draft }) {
   };
   const saveAnyway = () => isReady && askToSaveInvalid(syntax.error, () => run(false));
   const onKeyDown = (event) => {
-    if (/^s$/i.test(event.key) && (event.ctrlKey || event.metaKey)) submit(event, true);
+    if (isSaveKey(event)) submit(event, true);
   };
   const onError = (text) => setStatus({ error: text, isSaving });
   return html`
@@ -75,9 +81,10 @@ export function Editor({ draft }) {
       ${isStale && html`<${Conflict} draft=${draft} item=${item} editor=${editor} />`}
       ${draft.key === null && html`<${Name} draft=${draft} />`}
       <${Toolbar} draft=${draft} syntax=${syntax} editor=${editor} onError=${onError} />
-      <${CodeField} key=${draft.format === "hex"} text=${draft.text} format=${syntax.format}
-        onInput=${onEdit} editor=${editor} hasName=${draft.key === null} />
+      <${CodeField} key=${draft.format === "hex"} draft=${draft} format=${syntax.format}
+        onInput=${onEdit} editor=${editor} />
       <${Problem} error=${syntax.error} />
+      ${syntax.warning && html`<p class="problem warning" role="status">${syntax.warning}</p>`}
       <${Problem} error=${problem ?? error} />
       <div class="toolbar">
         <${Expiry} draft=${draft} item=${item} />
@@ -181,7 +188,7 @@ function Toolbar({ draft, syntax, editor, onError }) {
   const indent = () => {
     const tree = jsonTree(draft.text);
     if (tree === undefined) syntax.reveal(draft.text);
-    else onEdit(indentJson(tree) + /\n?$/.exec(draft.text)[0]);
+    else onEdit(withLayout(draft.text, indentJson(tree)));
   };
   const replace = (name, value) => {
     const { format, text } = editorContent(value);
@@ -212,7 +219,7 @@ function Toolbar({ draft, syntax, editor, onError }) {
         ${draft.text.includes("\r\n") && html`<span class="badge">CRLF line endings</span>`}
         ${
           syntax.format === "json" &&
-          syntax.error === null &&
+          (syntax.error ?? syntax.warning) === null &&
           html`<button type="button" onClick=${indent}>Indent</button>`
         }
         ${codeEditor && html`<button type="button" title="Ctrl+F" onClick=${find}>Find</button>`}

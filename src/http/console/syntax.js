@@ -2,8 +2,9 @@
 import { useEffect, useMemo, useState } from "./html.js";
 import { decodeUtf8 } from "./bytes.js";
 import { codeEditor } from "./code-field.js";
-import { draftKey, draftValue, FORMATS } from "./draft.js";
+import { draftKey, draftValue, editorContent, FORMATS } from "./draft.js";
 import { normalizeLineEndings } from "./exact-text.js";
+import { toSentence } from "./format.js";
 import { jsonProblem } from "./json-problem.js";
 import { looksLikeJson } from "./json-tree.js";
 
@@ -16,9 +17,10 @@ const YAML_START = /^(?:%YAML|---|-|[^\s:]+:)(?:\s|$)/;
 
 /**
  * Returns the `format` to show, the syntax that is `expected` of the key, and the draft's syntax
- * error. The error is shown after a pause in typing, or after `reveal(text)`.
+ * error. The error is shown after a pause in typing, or after `reveal(text)`. It is only a
+ * `warning` if the stored `item` fails the check too, as a template or JSON with comments does.
  */
-export function useSyntax(draft, isReadable) {
+export function useSyntax(draft, item, isReadable) {
   const { text, initial } = draft;
   const [revealed, reveal] = useState(null);
   const ofName = syntaxOfName(draftKey(draft));
@@ -27,18 +29,36 @@ export function useSyntax(draft, isReadable) {
   const format = draft.format ?? expected ?? "text";
   // The syntax of the present value is only a guess, so the user can choose another.
   const syntax = ofName ?? (format === "hex" ? ofValue : format);
-  const check = useMemo(() => {
-    let found = null;
-    const rules = { syntax, needsCollection: ofValue !== null };
-    return () => (found ??= { error: syntaxError(draft, rules) }).error;
-  }, [text, syntax, format, ofValue, codeEditor]);
+  const rules = { syntax, needsCollection: ofValue !== null };
+  const inputs = [text, syntax, format, ofValue, codeEditor];
+  const problem = useLazy(() => syntaxError(draft, rules), inputs);
+  const stored = item?.value ?? null;
+  const isTolerated = useLazy(() => {
+    if (stored === null || syntax !== expected || (syntax === "yaml" && !codeEditor)) return false;
+    return syntaxError(editorContent(stored), { syntax, needsCollection: false }) !== null;
+  }, [stored, syntax, expected, codeEditor]);
   useEffect(() => {
     if (text === "" || (syntax === "yaml" && text.length > YAML_CHARS_MAX)) return undefined;
     const timer = setTimeout(() => reveal(text), PAUSE_MS);
     return () => clearTimeout(timer);
   }, [text, syntax]);
   const isShown = isReadable && text === revealed && codeEditor !== undefined;
-  return { format, expected, error: isShown ? check() : null, check, reveal };
+  const check = () => (problem() === null || isTolerated() ? null : problem());
+  const error = isShown ? check() : null;
+  const warning = isShown && error === null && problem() !== null ? warningOf(problem()) : null;
+  return { format, expected, error, warning, check, reveal };
+}
+
+/** As `useMemo`, but returns a function that computes the value at its first call. */
+function useLazy(compute, inputs) {
+  return useMemo(() => {
+    let found = null;
+    return () => (found ??= { value: compute() }).value;
+  }, inputs);
+}
+
+function warningOf(problem) {
+  return `${toSentence(problem)} The stored value is invalid too, so you can save.`;
 }
 
 /** Returns `json`, `yaml` or null, by the extension of a key or a file. */
