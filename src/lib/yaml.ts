@@ -122,13 +122,9 @@ export function syntaxMistake(document: Document): YamlMistake | null {
 
 /** An open bracket or quote takes in the following lines, so the parser fails far below it. */
 function unclosedOpener({ srcToken: token, range }: Node, errorOffset: number): string | null {
-  switch (token?.type) {
-    case "flow-collection":
-      return /^[\]}]$/.test(token.end[0]?.source ?? "") ? null : token.start.source;
-    case "single-quoted-scalar":
-    case "double-quoted-scalar":
-      return token.source.includes("\n") && range?.[1] === errorOffset ? "quote" : null;
-    default:
-      return null;
+  if (token?.type === "flow-collection") {
+    return /^[\]}]$/.test(token.end[0]?.source ?? "") ? null : token.start.source;
   }
+  const isQuoted = token?.type === "single-quoted-scalar" || token?.type === "double-quoted-scalar";
+  return isQuoted && token.source.includes("\n") && range?.[1] === errorOffset ? "quote" : null;
 }

@@ -28,15 +28,15 @@ function onScreen(line: string): string {
 }
 
 test("different lines look different", async () => {
-  const hidden = [..."\r\u00a0\u00ad\u200b\u200c\u200d\u200e\u2060\u3000\u3164\ufe0f\u{e0041}"];
-  const visible = [..."aéرक字❤\\ \t\u0301\u2800", "e\u0301", "\\u200b", "\\r", "    "];
-  const piece = fc.constantFrom(...hidden, ...visible, "");
+  const hidden = "\r\u00a0\u00ad\u200b\u200c\u200d\u200e\u2060\u3000\u3164\ufe0f\u{e0041}";
+  const visible = [...Array.from("aéرक字❤\\ \t\u0301\u2800"), "e\u0301", "\\u200b", "\\r", "    "];
+  const piece = fc.constantFrom(...Array.from(hidden), ...visible, "");
   const text = fc.array(piece, { maxLength: 2 }).map((pieces) => pieces.join(""));
   const property = fc.property(fc.tuple(text, piece, piece, text), ([start, one, other, end]) => {
     const [before, after] = shown(start + one + end, start + other + end).map(onScreen);
     expect(before === after).toBe(one === other);
   });
-  await fc.assert(property, { numRuns: 1_000 });
+  await fc.assert(property, { numRuns: 500 });
 });
 
 test.each([

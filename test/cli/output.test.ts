@@ -1,6 +1,6 @@
 /** The formatting of command output for terminals and pipes. */
 import { expect, test } from "vitest";
-import { Output } from "../../src/cli/output.ts";
+import { escapeForTerminal, Output } from "../../src/cli/output.ts";
 import { oneLine } from "../../src/lib/text.ts";
 
 function printedBy(
@@ -48,6 +48,10 @@ test("a terminal gets escape sequences as text, and a pipe gets the exact bytes"
   expect(printedBy(true, (output) => output.print(text, {}))).toBe("a\\u001b[2J\\r\n\tb\\u202e\n");
   expect(printedBy(true, (output) => output.value(Buffer.of(0x1b, 0xff)))).toBe("\\u001b\\xff");
   expect(printedBy(false, (output) => output.value(Buffer.from(text)))).toBe(text);
+});
+
+test("escapeForTerminal keeps lines and spaces, so that a printed command can be copied", () => {
+  expect(escapeForTerminal("get 'a\u00a0b'\n\t\r")).toBe("get 'a\u00a0b'\n\t\\r");
 });
 
 test("oneLine escapes tabs, line feeds and escape sequences", () => {

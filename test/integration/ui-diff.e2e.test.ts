@@ -90,7 +90,7 @@ describe.skipIf(browserPath === null)("the console", () => {
       await ui.click("Show diff", 'tr:has(a:text-is("Version 2"))');
       await ui.page.locator("dialog .added").waitFor();
       const changed = ui.page.locator("pre:is(.removed, .added)");
-      if (lines !== null) expect(await changed.allTextContents()).toEqual([...lines, ...lines]);
+      if (lines !== null) expect(await changed.allTextContents()).toEqual([lines, lines].flat());
       const mark = ui.page.locator("dialog .added b");
       const isOnTop = (element) => {
         const { x, y } = element.getClientRects()[0];

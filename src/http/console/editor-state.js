@@ -41,7 +41,7 @@ class ExactQuery extends SearchQuery {
 
   /** The panel would rewrite its fields for a query that differs from its own. */
   eq(other) {
-    return new SearchQuery({ ...this, test: other.test }).eq(other);
+    return super.eq({ ...other, test: this.test });
   }
 }
 

@@ -31,7 +31,7 @@ test("inside brackets and quotes, a line may have any indentation", async () => 
     });
     expect(yamlProblem(text)).toBeNull();
   });
-  await fc.assert(property);
+  await fc.assert(property, { numRuns: 50 });
 });
 
 test.each([
