@@ -121,7 +121,7 @@ describe.skipIf(browserPath === null)("the console", () => {
     await expect.poll(rows).toEqual(life.slice(1));
     await ui.click("Previous", ".view");
 
-    const { revision } = await put("brief", { ttl: 0.1 });
+    const { mod_revision: revision } = await put("brief", { ttl: 0.1 });
     await expect.poll(async () => (await rows()).slice(0, 2)).toEqual(["Expired", "Version 1"]);
     await ui.click("Show diff", 'tr:has(a:text-is("Deleted")):has-text("round = 4")');
     await ui.shows("pool = 2", "dialog .removed");
