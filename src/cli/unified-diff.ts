@@ -5,7 +5,7 @@ import { mapPair, type Pair } from "../http/values/compared-texts.ts";
 import { diffTexts, type Hunk, isText } from "../http/values/value-diff.ts";
 import { escapeBeside, escapeInvisible } from "../lib/invisible.ts";
 import { oneLine } from "../lib/text.ts";
-import { type Change, lacksPrevious } from "./commands/watch.ts";
+import { type Change, lacksPrevious } from "./change-output.ts";
 import {
   type Colour,
   decodeUtf8,

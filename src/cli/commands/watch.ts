@@ -8,8 +8,6 @@ import { CommandError, EXIT, EXIT_CODES, interruptible } from "../exit.ts";
 import { readEventKinds, readName, integerParser } from "../argument-parsers.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "../session.ts";
 
-export { type Change, lacksPrevious } from "../change-output.ts";
-
 interface WatchFlags extends CommonOptions {
   readonly prefix?: string;
   readonly since?: number;
