@@ -1,5 +1,7 @@
 /** `quorate status`: shows the status of each endpoint. */
 import type { Command } from "commander";
+import type { Caller } from "../../client/caller.ts";
+import { QuorateError } from "../../client/error.ts";
 import type { EndpointStatus, NodeStatus } from "../../client/index.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { noLeaderError } from "../no-leader.ts";
@@ -18,12 +20,13 @@ Examples:
   quorate status
   quorate status --endpoints http://127.0.0.1:4001,http://127.0.0.1:4002
 
-Exit codes: 0 all endpoints respond; 6 some do not; 3 none does; 2 usage error.`,
+Exit codes: 0 all endpoints respond; 6 some do not; 3 none does, or they belong to different
+clusters; 2 usage error.`,
     )
     .action(sessionAction("read", status));
 }
 
-/** Prints a row for each endpoint. Returns a nonzero exit code if any does not respond. */
+/** Prints a row for each endpoint. Fails unless all respond, and are one cluster. */
 async function status({ client, caller, output, warn }: Session): Promise<number> {
   const all = await client.status();
   const refusals = all.flatMap(({ error }) => (error !== null && error.status > 0 ? [error] : []));
@@ -36,10 +39,38 @@ async function status({ client, caller, output, warn }: Session): Promise<number
     // A connection error names its endpoint already.
     if (error !== null) warn(`${error.status > 0 ? `${endpoint}: ` : ""}${messageWithHint(error)}`);
   }
-  const failedCount = all.filter(({ error }) => error !== null).length;
-  if (failedCount === 0) return EXIT.done;
-  if (failedCount < all.length) return EXIT.partly;
+  const responding = all.filter(({ error }) => error === null).map(({ endpoint }) => endpoint);
+  if (responding.length > 1) await requireOneCluster(caller, responding);
+  if (responding.length === all.length) return EXIT.done;
+  if (responding.length > 0) return EXIT.partly;
   throw new CommandError("no endpoint returned its status", EXIT.failed);
+}
+
+/** Throws CommandError if the endpoints report different cluster ids. */
+async function requireOneCluster(caller: Caller, endpoints: readonly string[]): Promise<void> {
+  const ids = await Promise.all(endpoints.map((endpoint) => clusterIdAt(caller, endpoint)));
+  const clusters = Map.groupBy(endpoints, (_, at) => ids[at]);
+  clusters.delete(null);
+  if (clusters.size <= 1) return;
+  const groups = Array.from(clusters, ([id, members]) => `${id} (${members.join(", ")})`);
+  throw new CommandError(
+    `the endpoints belong to different clusters, which share no keys or locks: ` +
+      `${groups.join(" and ")}. A node that first starts without --initial-cluster or --join ` +
+      "founds its own cluster. List only the endpoints of one cluster",
+    EXIT.failed,
+  );
+}
+
+/** Returns null if the node does not know its cluster yet, or does not tell. */
+async function clusterIdAt(caller: Caller, endpoint: string): Promise<string | null> {
+  const request = { method: "GET", path: "/v1/cluster" } as const;
+  try {
+    const found = await caller.callOne<{ cluster_id?: string | null }>(endpoint, request, {});
+    return found.cluster_id ?? null;
+  } catch (error) {
+    if (error instanceof QuorateError) return null;
+    throw error;
+  }
 }
 
 function rowOf({ endpoint, status: found }: EndpointStatus): Row {
