@@ -31,6 +31,14 @@ export const REQUEST_HEADERS = {
     text: "wait=<seconds>: the same as the parameter wait, which takes precedence",
     example: "wait=20",
   },
+  "Quorate-Confirm": {
+    text:
+      "true: /v1/cluster adds a linearizable revision. A watch adds confirmed_ms to a progress " +
+      "event every 10 seconds: all changes were sent that were acknowledged up to so many " +
+      "milliseconds after the request",
+    example: "true",
+    enum: ["true"],
+  },
   "Quorate-Forward": {
     text: "never: a node that is not the leader responds with 307 and the leader's URL",
     example: "never",
@@ -66,6 +74,7 @@ export const RESPONSE_HEADERS = {
   "Quorate-Revision":
     "the revision that wrote the key; for a delete or a backup, the store's revision",
   "Quorate-Cluster-Id": "the id of the cluster; revisions are valid only within one cluster",
+  "Quorate-Confirm": "true: the watch sends the confirmations that the request has asked for",
   "Quorate-Store-Revision": "the revision of the store at the time of the response",
   "Quorate-Consistency": "the consistency of the read: linearizable, lease or stale",
   "Quorate-Last-Contact-Ms": "stale reads: the time since the last contact with the leader",

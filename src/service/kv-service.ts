@@ -26,6 +26,7 @@ import { startCompaction, whenPurged } from "./compaction.ts";
 import { ConsistencyCheck } from "./cluster/consistency-check.ts";
 import { ReadBarrier, type ReadBarrierDeps } from "./cluster/read-barrier.ts";
 import { ReadProbe } from "./cluster/read-probe.ts";
+import { SharedRead } from "./cluster/shared-read.ts";
 import { forwardCalls, readIndexCalls } from "./cluster/leader-calls.ts";
 import { LagMonitor, type LagMonitorDeps } from "./cluster/lag-monitor.ts";
 import { LeaderLoss } from "./cluster/leader-loss.ts";
@@ -140,6 +141,7 @@ export class KvService {
   readonly leaderLoss: LeaderLoss;
   readonly lag: LagMonitor;
   readonly readProbe: ReadProbe;
+  readonly sharedRead: SharedRead;
   readonly load = new ClientRequestStats();
   readonly traffic: Traffic;
   readonly top: Top;
@@ -177,6 +179,10 @@ export class KvService {
     const readBarrier = new ReadBarrier({ ...deps, readIndexes, lag, load: this.load });
     this.#readBarrier = readBarrier;
     this.readProbe = new ReadProbe({ ...deps, readBarrier });
+    this.sharedRead = new SharedRead({
+      store,
+      tryCatchUp: () => this.tryCatchUp(timeouts.requestMs),
+    });
     const forwarding = forwardCalls({ ...deps, guard, callTimeoutMs });
     const permissions = (this.permissions = new Permissions({ store, audit }));
     const writer = new Writer({

@@ -137,6 +137,7 @@ const EFFECTS: Readonly<Record<RequestHeader, RequestOptions & { url: string; st
   },
   Accept: { url: "/v1/kv?prefix=k", status: 406, headers: { accept: "text/event-stream" } },
   Prefer: { url: "/v1/kv?prefix=k&since=9999", status: 304, headers: { prefer: "wait=1" } },
+  "Quorate-Confirm": { url: "/v1/cluster", status: 400, headers: { "quorate-confirm": "yes" } },
   "Quorate-Forward": { url: "/v1/kv/k", status: 400, headers: { "quorate-forward": "always" } },
   "Quorate-Keep-Place": {
     url: "/v1/locks/l",

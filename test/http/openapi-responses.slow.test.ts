@@ -147,7 +147,7 @@ test.each(["watch", "getValue", "getKey"])("%s streams events as documented", as
   const stop = new AbortController();
   const { status, headers, body } = await fetch(
     `http://127.0.0.1:${await site.listen()}${urls[id]}`,
-    { headers: { accept: "text/event-stream" }, signal: stop.signal },
+    { headers: { accept: "text/event-stream", "quorate-confirm": "true" }, signal: stop.signal },
   );
   let text = "";
   const decoder = new TextDecoder();

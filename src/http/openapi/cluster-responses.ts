@@ -43,6 +43,7 @@ export const members = component("Members", "The members, sorted by name.", {
 export const cluster = component("Cluster", "The cluster, as seen by the responding node.", {
   cluster_id: z.string(),
   founding_id: z.string().optional().describe("the id that nodes use internally, if it differs"),
+  revision: count.optional().describe("with Quorate-Confirm: the revision of a linearizable read"),
   leader: z.string().nullable(),
   term: count,
   configuration_index: count.describe("the index of the log entry with this membership"),

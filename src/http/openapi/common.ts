@@ -168,10 +168,10 @@ export function json(
 }
 
 /** A stream of events. */
-export function eventStream(text: z.ZodType): Success {
+export function eventStream(text: z.ZodType, headers: readonly ResponseHeader[] = []): Success {
   return {
     description: "a stream of events, until the client disconnects",
-    headers: STREAM,
+    headers: [...STREAM, ...headers],
     content: { "text/event-stream": text },
   };
 }

@@ -24,6 +24,8 @@ import {
 import { type HttpResponse, jsonResponse } from "../responses.ts";
 import { type RouteContext, route } from "../route.ts";
 import { cluster, leader, member, members } from "../openapi/cluster-responses.ts";
+import { wantsConfirmation } from "./confirmations.ts";
+import { createReadCall } from "./long-poll.ts";
 
 const MEMBERS = "/v1/cluster/members";
 const LEADER = "/v1/cluster/leader";
@@ -83,14 +85,22 @@ const NAMED_ERRORS: readonly Code[] = [...CHANGE_ERRORS, "MEMBER_NOT_FOUND", "RO
 
 export const clusterRoutes = [
   route({
-    ...readDefaults,
+    query: {},
+    headers: [...NODE_REQUEST_HEADERS, "Quorate-Confirm"],
     id: "getCluster",
     path: "/v1/cluster",
     summary: "Get the cluster",
     description: AT_LEADER,
     successes: { 200: json(cluster) },
-    errors: SHOW_ERRORS,
-    handle: async (context) => clusterResponse(context),
+    errors: [...SHOW_ERRORS, "NO_LEADER", "READ_TIMEOUT", "OVERLOADED"],
+    async handle(context) {
+      const { service, call, request } = context;
+      if (!wantsConfirmation(request.headers)) return clusterResponse(context);
+      // The audit log omits this read, because it returns no keys.
+      const read = { ...createReadCall({ call, query: {} }), mayForward: true };
+      const { storeRevision } = await service.reads.waitAndAuthorize(read);
+      return clusterResponse(context, storeRevision);
+    },
   }),
   route({
     ...readDefaults,
@@ -225,7 +235,7 @@ export const clusterRoutes = [
   }),
 ];
 
-function clusterResponse(context: RouteContext): HttpResponse {
+function clusterResponse(context: RouteContext, revision?: number): HttpResponse {
   const id = context.clusterId();
   const { foundingId } = context.service;
   const founding = foundingId !== null && foundingId !== id && { founding_id: foundingId };
@@ -233,6 +243,7 @@ function clusterResponse(context: RouteContext): HttpResponse {
   return jsonResponse({
     cluster_id: id,
     ...founding,
+    revision,
     leader: view.leader,
     term: view.term,
     configuration_index: view.configurationIndex,

@@ -9,6 +9,7 @@ import type { RequestScope } from "../../net/request/scope.ts";
 import {
   KEEP_ALIVE_COMMENT,
   encodeBookmark,
+  encodeConfirmation,
   encodeEvents,
   encodeFailure,
   encodeKeys,
@@ -28,6 +29,8 @@ export class SseSink implements WatchSink {
   #isListing = false;
   /** The `synced` event takes the place of the first progress event. */
   #skipsProgress = false;
+  /** The read that the first progress event from its revision on reports. */
+  #confirmation: { readonly revision: number; readonly confirmedMs: number } | null = null;
 
   constructor(response: ServerResponse, scope: RequestScope) {
     this.#response = response;
@@ -57,6 +60,12 @@ export class SseSink implements WatchSink {
     this.#pause();
   }
 
+  /** Reports that no later revision was acknowledged within `confirmedMs` of the stream's start. */
+  confirm(revision: number, confirmedMs: number): void {
+    this.#confirmation = { revision, confirmedMs };
+    this.#watch?.requestProgress();
+  }
+
   get isEnded(): boolean {
     return this.#response.writableEnded || this.#scope.isClosed;
   }
@@ -73,7 +82,13 @@ export class SseSink implements WatchSink {
   progress(revision: number): boolean {
     const isSkipped = this.#skipsProgress || this.#isListing;
     this.#skipsProgress = false;
-    return isSkipped || this.#write(encodeBookmark("progress", revision));
+    if (isSkipped) return true;
+    const confirmation = this.#confirmation;
+    if (confirmation === null || revision < confirmation.revision) {
+      return this.#write(encodeBookmark("progress", revision));
+    }
+    this.#confirmation = null;
+    return this.#write(encodeConfirmation(revision, confirmation.confirmedMs));
   }
 
   keepAlive(): boolean {

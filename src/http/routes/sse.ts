@@ -38,6 +38,12 @@ export function encodeBookmark(kind: "progress" | "synced", revision: number): U
   return Buffer.from(`id: ${revision}\nevent: ${kind}\ndata: {"revision":${revision}}\n\n`);
 }
 
+/** Encodes a `progress` event that also reports a linearizable read. */
+export function encodeConfirmation(revision: number, confirmedMs: number): Uint8Array {
+  const data = JSON.stringify({ revision, confirmed_ms: confirmedMs });
+  return Buffer.from(`id: ${revision}\nevent: progress\ndata: ${data}\n\n`);
+}
+
 /** Encodes the final event of a failed watch: the error code and the readable revisions. */
 export function encodeFailure(failure: WatchFailure): Uint8Array {
   return Buffer.from(`event: error\ndata: ${JSON.stringify(failure)}\n\n`);

@@ -17,6 +17,7 @@ import { eventStream, READ_ERRORS } from "../openapi/common.ts";
 import { invalidParam } from "../errors.ts";
 import { keyFromPath } from "../url.ts";
 import { type Route, type RouteContext, route, RESPONSE_SENT, type QueryValues } from "../route.ts";
+import { keepConfirming, wantsConfirmation } from "./confirmations.ts";
 import { createReadCall } from "./long-poll.ts";
 import { SseSink } from "./sse-sink.ts";
 
@@ -55,12 +56,15 @@ export const watchRoutes = [
     paramDescriptions: {
       since: "start after this revision of the store; the current one by default",
     },
-    headers: ["Request-Id", "Quorate-Timeout-Ms", "Last-Event-ID"],
-    successes: { 200: eventStream(stream) },
+    headers: ["Request-Id", "Quorate-Timeout-Ms", "Last-Event-ID", "Quorate-Confirm"],
+    successes: { 200: eventStream(stream, ["Quorate-Confirm"]) },
     errors: [...READ_ERRORS, "INVALID_KEY", "KEY_TOO_LONG", "TOO_MANY_WATCHERS"],
     example: { url: "/v1/watch?prefix=app/&since=0" },
     isStream: true,
-    handle: (context) => watch(context, targetOf(context.query)),
+    handle: (context) => {
+      const confirms = wantsConfirmation(context.request.headers);
+      return watch(context, targetOf(context.query), { confirms });
+    },
   }),
 ];
 
@@ -79,6 +83,7 @@ export function keyWatchHandler(prefix: string): NonNullable<Route["watch"]> {
 async function watch(
   context: RouteContext<WatchQuery>,
   target: KeyRange,
+  { confirms } = { confirms: false },
 ): Promise<typeof RESPONSE_SENT> {
   const { service, scope, request, reply, responder, query } = context;
   const { selection, since: from, isResumed } = parseWatchRequest(context, target);
@@ -103,9 +108,11 @@ async function watch(
       connection: "close",
       "quorate-cluster-id": context.clusterId() ?? "",
       "quorate-store-revision": String(service.revision),
+      ...(confirms && { "quorate-confirm": "true" }),
     },
   });
   sink.begin(opened);
+  if (confirms) keepConfirming(sink, service.sharedRead, scope);
   if (!query.initial || isResumed) return RESPONSE_SENT;
   const pages = pagesOf(service, target, { ...call, since: storeRevision });
   await sink.list(pages, storeRevision).catch((error: unknown) => {
