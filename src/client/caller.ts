@@ -97,6 +97,7 @@ type AttemptResult<Body> =
   | { readonly kind: "slow" | "failed"; readonly error: QuorateError };
 
 export class Caller {
+  readonly #options: CallerOptions;
   readonly #endpoints: readonly Endpoint[];
   readonly #identity: Identity;
   readonly #timeoutMs: number;
@@ -108,8 +109,9 @@ export class Caller {
   #isProbing = false;
 
   /** Throws TypeError if an option is invalid. */
-  constructor({ endpoints, headers, timeoutMs, ...options }: CallerOptions) {
-    const { user, password, token, ...tls } = options;
+  constructor(options: CallerOptions) {
+    const { endpoints, headers, timeoutMs, user, password, token, ...tls } = options;
+    this.#options = options;
     this.#identity = { user, password, token };
     const extra = checkedHeaders(headers);
     const scheme = tls.ca === undefined && tls.cert === undefined ? "http" : "https";
@@ -129,6 +131,11 @@ export class Caller {
 
   get timeoutMs(): number {
     return this.#timeoutMs;
+  }
+
+  /** Aborted by `close`. */
+  get closed(): AbortSignal {
+    return this.#closing.signal;
   }
 
   /**
@@ -248,6 +255,13 @@ export class Caller {
   async close(): Promise<void> {
     this.#closing.abort(closedError("unknown"));
     await this.#http.close();
+  }
+
+  /** Returns a new caller for the same endpoints, which starts at the current one. */
+  reopen(): Caller {
+    const caller = new Caller(this.#options);
+    caller.#turn = this.#turn;
+    return caller;
   }
 
   get #current(): Endpoint {

@@ -272,7 +272,10 @@ export class QuorateClient {
     return statusOf(this.#caller, endpoint, options);
   }
 
-  /** Aborts all requests, which reject with CLOSED. Does not release locks. */
+  /**
+   * Aborts all requests, which reject with CLOSED. A lock that is still held causes a process
+   * warning. It is no longer renewed, but can be released.
+   */
   async close(): Promise<void> {
     await this.#caller.close();
   }

@@ -4,6 +4,7 @@
  */
 import { randomUUID } from "node:crypto";
 import type { Caller, CallOptions } from "./caller.ts";
+import { evenIfClosed } from "./cleanup.ts";
 import { now } from "./clock.ts";
 import { isTransient, QuorateError } from "./error.ts";
 import {
@@ -149,7 +150,8 @@ class Acquisition {
   async #deleteKey(options: CallOptions): Promise<QuorateError | null> {
     const key = `${lockQueuePrefix(this.#options.name)}${encodeURIComponent(this.#owner)}`;
     try {
-      await runTxn(this.#caller, { success: [{ delete: { key } }] }, options);
+      const txn = { success: [{ delete: { key } }] };
+      await evenIfClosed(this.#caller, (caller) => runTxn(caller, txn, options));
       return null;
     } catch (error) {
       if (error instanceof QuorateError) return error;

@@ -5,6 +5,7 @@
  * the holder has sent may still arrive later: only writes that compare the token are safe.
  */
 import type { Caller, CallOptions } from "./caller.ts";
+import { evenIfClosed } from "./cleanup.ts";
 import { now } from "./clock.ts";
 import { QuorateError } from "./error.ts";
 import { LinkedController } from "./linked-controller.ts";
@@ -86,6 +87,8 @@ export class Lock {
   readonly #lost = new AbortController();
   /** Aborted when the lock is released or lost. */
   readonly #ended = new LinkedController(this.#lost.signal);
+  /** Stops the warning for a client that is closed while it holds the lock. */
+  readonly #cancelWarning: () => void;
   /** The time until which the lock is guaranteed to be held, by `now()`. */
   #validUntil: number;
 
@@ -96,6 +99,7 @@ export class Lock {
     this.#caller = caller;
     this.signal = this.#lost.signal;
     this.#validUntil = guaranteedValidUntil(lifetime);
+    this.#cancelWarning = warnOnClose(caller, name);
     void this.#keepRenewing(lifetime);
   }
 
@@ -108,11 +112,16 @@ export class Lock {
     this.signal.throwIfAborted();
   }
 
-  /** Releases the lock. If this rejects with QuorateError, the lock expires by its TTL. */
+  /**
+   * Releases the lock, also if the client is closed. If this rejects with QuorateError, the lock
+   * expires by its TTL.
+   */
   async release(options: CallOptions = {}): Promise<void> {
     this.#ended.abort();
     const path = `${keyPath("locks", this.name)}${buildQueryString({ token: this.token })}`;
-    await this.#caller.call({ kind: "idempotent", method: "DELETE", path }, options);
+    const call = { kind: "idempotent", method: "DELETE", path } as const;
+    const released = evenIfClosed(this.#caller, (caller) => caller.call(call, options));
+    await released.finally(this.#cancelWarning);
   }
 
   /** Like `release`, but ignores a QuorateError. The lock then expires by its TTL. */
@@ -143,8 +152,20 @@ export class Lock {
 
   /** Aborts `signal`, unless the lock was already released. */
   #markLost(cause: unknown): void {
-    if (!this.#ended.signal.aborted) this.#lost.abort(lockLost(this.name, cause));
+    if (this.#ended.signal.aborted) return;
+    this.#cancelWarning();
+    this.#lost.abort(lockLost(this.name, cause));
   }
+}
+
+/** Closing cannot release the lock, because its work may still run. Returns a cancel function. */
+function warnOnClose(caller: Caller, name: string): () => void {
+  const closing = new LinkedController(caller.closed);
+  closing.signal.addEventListener("abort", () => {
+    const text = `the client was closed while it held the lock "${name}"`;
+    process.emitWarning(`${text}: others wait until it is released or expires`, "QuorateWarning");
+  });
+  return () => closing.unlink();
 }
 
 /** Holds the lock while `work` runs, and rejects if it may have been lost meanwhile. */
