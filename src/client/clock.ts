@@ -14,7 +14,11 @@ const POLL_MS = 100;
 let uptimeOffsetMs: number | undefined;
 let wallOffsetMs = -Date.now();
 let uptimeAheadMs = readUptimeAheadMs();
-let suspendedMs = 0;
+/** What the clock adds to `performance.now()`. */
+let offsetMs = 0;
+/** The latest result of `now()`, and the wall clock before it. */
+let latest = 0;
+let latestWallMs = Number.NaN;
 /** One interval serves all timers, because a process may hold thousands of leases. */
 const checks = new Set<(time: number) => void>();
 let poller: NodeJS.Timeout | undefined;
@@ -34,12 +38,26 @@ function readUptimeAheadMs(): number {
 
 /** Like `performance.now()`, but includes suspends. */
 export function now(): number {
+  latestWallMs = Date.now();
   const gainedMs = readUptimeAheadMs() - uptimeAheadMs;
   if (gainedMs > TOLERANCE_MS) {
     uptimeAheadMs += gainedMs;
-    suspendedMs += gainedMs;
+    offsetMs += gainedMs;
   }
-  return performance.now() + suspendedMs;
+  const time = performance.now() + offsetMs;
+  // `performance.now()` steps back when a test removes its fake timers.
+  if (time < latest) offsetMs += latest - time;
+  latest = Math.max(latest, time);
+  return latest;
+}
+
+/**
+ * Like `now()`, but up to a millisecond behind, and much cheaper in a loop. A suspend moves the
+ * wall clock too, so the uptime is read only if a clock has moved.
+ */
+export function recentNow(): number {
+  const hasMoved = Date.now() !== latestWallMs || performance.now() + offsetMs - latest >= 1;
+  return hasMoved ? now() : latest;
 }
 
 /** Resolves when `now()` has reached `due`, or when the signal aborts. */

@@ -94,7 +94,8 @@ export class Followed<T> {
         this.#publish(view, view.read(entries, listed.revision));
         this.#freshness.onListed(listed);
       },
-      onConnect: (stream) => this.#freshness.onConnect(stream),
+      wantsConfirmations: this.#freshness.wantsConfirmations,
+      onOpen: (stream) => this.#freshness.onOpen(stream),
       onData: () => this.#freshness.onData(),
       onDisconnect: () => this.#freshness.onDisconnect(),
     };

@@ -4,53 +4,74 @@
  * An open stream proves nothing, because its node may be cut off or behind. So a linearizable read
  * regularly fetches the cluster's revision. Once the stream has reached that revision, the copy has
  * every change that was acknowledged before the read.
+ *
+ * The client reads on a brief second connection. With TLS that would cost a handshake, so the
+ * stream's node does the read, and reports it in the stream.
  */
 import type { Caller } from "./caller.ts";
-import { now } from "./clock.ts";
-import { LinkedController } from "./linked-controller.ts";
+import { now, recentNow } from "./clock.ts";
+import {
+  ACTIVE_MS,
+  CATCH_UP_MS,
+  CONFIRM_AGE_MAX_MS,
+  CONFIRM_GRACE_MS,
+  CONFIRM_INTERVAL_MS,
+  STALE_AFTER_MS,
+  STALE_CATCH_UP_MS,
+} from "./freshness-times.ts";
 import type { RangeOptions } from "./lists.ts";
-import { backoffMs, pause } from "./retries.ts";
-import { type Confirmation, RevisionProbe } from "./revision-probe.ts";
+import { type Confirmation, RevisionProbe, type Subscriber } from "./revision-probe.ts";
+import type { OpenStream } from "./watch.ts";
 import type { Batch } from "./watch-stream.ts";
 
-/** Exceeds the age of a confirmation on a healthy cluster, which is the sum of the next three. */
-const STALE_AFTER_MS = 30_000;
-const CONFIRM_INTERVAL_MS = 10_000;
-/** A read for another followed value is used if it is at most this old. */
-const SHARE_MS = 2_000;
-/** How long a stream may take to reach a revision. An idle one reports it every 10 seconds. */
-const CATCH_UP_MS = 12_000;
-/** The same while the copy is stale. A new stream reports its revision at once. */
-const STALE_CATCH_UP_MS = 250;
-/** A stream that has received data within this time may be in the middle of a large revision. */
-const ACTIVE_MS = 1_000;
+const NEVER = Number.NEGATIVE_INFINITY;
 
-export class Freshness {
+export class Freshness implements Subscriber {
+  readonly range: RangeOptions;
   readonly #probe: RevisionProbe;
-  readonly #range: RangeOptions;
   /** Aborted when the watch has ended. */
   readonly #ended: AbortSignal;
   /** The copy has all changes that were acknowledged before this time. */
-  #confirmedAt = Number.NEGATIVE_INFINITY;
+  #confirmedAt = NEVER;
+  /** Reads that were sent before this time are ignored. */
+  #startedAt = NEVER;
+  /** The reads whose revisions the stream has not reported yet, oldest first. */
+  #pending: readonly Confirmation[] = [];
   /** Whether the stream has delivered the changes that its node had at the reconnection. */
   #isCaughtUp = false;
   /** The revision that the stream has reported since the last confirmation, or -1. */
   #reported = -1;
-  #onReport: (() => void) | null = null;
-  #stream: AbortController | null = null;
+  /** Null from a disconnection to the next stream. */
+  #stream: OpenStream | null = null;
+  /** The time from which the stream's node counts `confirmedMs`, or an earlier one. */
+  #streamOrigin = NEVER;
+  /** After this time, the stream's own confirmation is overdue. */
+  #streamDueAt = NEVER;
+  /** Since when the stream's confirmations have been old on arrival, or null. */
+  #oldSince: number | null = null;
   /** When the stream last received data, by `performance.now()`. */
   #activeAt = 0;
-  #confirming: AbortController | null = null;
+  #reconnectTimer: NodeJS.Timeout | undefined;
 
   constructor(caller: Caller, range: RangeOptions, ended: AbortSignal) {
+    this.range = range;
     this.#probe = RevisionProbe.of(caller);
-    this.#range = range;
     this.#ended = ended;
+    ended.addEventListener("abort", () => this.onDisconnect());
   }
 
   /** Reads the clock, so that it is also correct just after a pause of the process. */
   get isStale(): boolean {
-    return this.#ended.aborted || now() - this.#confirmedAt > STALE_AFTER_MS;
+    return this.#ended.aborted || recentNow() - this.#confirmedAt > STALE_AFTER_MS;
+  }
+
+  /** Whether the watch should ask its node for confirmations. */
+  get wantsConfirmations(): boolean {
+    return this.#probe.usesTls;
+  }
+
+  get isSelfConfirming(): boolean {
+    return this.#stream?.isSelfConfirming ?? false;
   }
 
   /** Must be called when the copy has been replaced by a list. */
@@ -59,10 +80,18 @@ export class Freshness {
     this.#isCaughtUp = true;
   }
 
-  /** Aborting `stream` must make the watch reconnect. */
-  onConnect(stream: AbortController): void {
+  onOpen(stream: OpenStream): void {
+    if (this.#ended.aborted) return;
+    const isFirst = this.#stream === null;
     this.#stream = stream;
+    this.#streamOrigin = stream.sentAt;
+    this.#streamDueAt = now() + CONFIRM_GRACE_MS;
+    this.#oldSince = null;
+    this.#cancelReconnect();
     this.onData();
+    if (!isFirst) return;
+    this.#probe.subscribe(this);
+    if (this.isStale && !stream.isSelfConfirming) this.#probe.hurry();
   }
 
   onData(): void {
@@ -70,68 +99,88 @@ export class Freshness {
   }
 
   onDisconnect(): void {
-    this.#restart(Number.NEGATIVE_INFINITY);
-    this.#isCaughtUp = false;
+    this.#restart(NEVER);
+    this.#stream = null;
+    this.#probe.unsubscribe(this);
   }
 
   /** Must be called after a batch of the stream has been applied to the copy. */
-  onApplied({ revision, events }: Batch): void {
+  onApplied({ revision, events, confirmedMs }: Batch): void {
+    if (this.#stream?.connection.signal.aborted) return;
     this.#isCaughtUp ||= events.some(({ type }) => type === "progress");
     if (!this.#isCaughtUp) return;
+    if (confirmedMs !== undefined) this.#onStreamConfirmed(confirmedMs);
     this.#reported = revision;
-    this.#onReport?.();
+    this.#confirmReported();
+  }
+
+  needsRead(): boolean {
+    return !this.isSelfConfirming || now() > this.#streamDueAt;
+  }
+
+  onRead(read: Confirmation): void {
+    const stream = this.#stream;
+    if (stream === null || read.sentAt < this.#startedAt) return;
+    if (read.cluster !== null && stream.cluster !== null && read.cluster !== stream.cluster) {
+      // If the next stream is from the other cluster too, the watch lists the keys again.
+      this.#restart(NEVER);
+      stream.connection.abort();
+      return;
+    }
+    if (!this.needsRead()) return;
+    const useful = this.#pending.filter(({ sentAt }) => read.sentAt - sentAt < STALE_AFTER_MS);
+    this.#pending = [...useful, read];
+    this.#confirmReported();
+    if (this.#pending.length === 0 || this.#reconnectTimer !== undefined) return;
+    this.#reconnectAfter(this.isStale ? STALE_CATCH_UP_MS : CATCH_UP_MS);
   }
 
   #restart(confirmedAt: number): void {
     this.#confirmedAt = confirmedAt;
+    this.#startedAt = now();
+    this.#pending = [];
+    this.#isCaughtUp = false;
     this.#reported = -1;
-    this.#confirming?.abort();
-    this.#confirming = new LinkedController(this.#ended);
-    const { signal } = this.#confirming;
-    this.#keepConfirming(signal).catch((error: unknown) => {
-      if (!signal.aborted) throw error;
-    });
+    this.#cancelReconnect();
   }
 
-  async #keepConfirming(signal: AbortSignal): Promise<never> {
-    const startedAt = now();
-    for (;;) {
-      await pause(Math.max(0, this.#confirmedAt + CONFIRM_INTERVAL_MS - now()), signal);
-      const { revision, sentAt } = await this.#read(startedAt, signal);
-      await this.#untilReported(revision, signal);
-      signal.throwIfAborted();
-      this.#confirmedAt = sentAt;
-      this.#reported = -1;
+  /** The time of arrival proves nothing, because the event may have waited in a buffer. */
+  #onStreamConfirmed(confirmedMs: number): void {
+    const arrivedAt = now();
+    // If the node's clock is faster, its read would seem to be in the future.
+    this.#streamOrigin = Math.min(this.#streamOrigin, arrivedAt - confirmedMs);
+    const sentAt = this.#streamOrigin + confirmedMs;
+    this.#confirmedAt = Math.max(this.#confirmedAt, sentAt);
+    this.#streamDueAt = arrivedAt + CONFIRM_INTERVAL_MS + CONFIRM_GRACE_MS;
+    this.#oldSince = arrivedAt - sentAt > CONFIRM_AGE_MAX_MS ? (this.#oldSince ?? arrivedAt) : null;
+    // Unlike a pause, a slower clock of the node lasts. A new stream counts from a new origin.
+    if (this.#oldSince !== null && arrivedAt - this.#oldSince > STALE_AFTER_MS) {
+      this.#stream?.connection.abort();
     }
   }
 
-  async #read(startedAt: number, signal: AbortSignal): Promise<Confirmation> {
-    for (let failures = 1; ; failures++) {
-      const notBefore = Math.max(startedAt, now() - SHARE_MS);
-      const found = await this.#probe.read({ range: this.#range, notBefore, signal: this.#ended });
-      if (found !== null) return found;
-      await pause(backoffMs(failures), signal);
-    }
+  #confirmReported(): void {
+    const reached = this.#pending.findLast(({ revision }) => revision <= this.#reported);
+    if (reached === undefined) return;
+    this.#confirmedAt = Math.max(this.#confirmedAt, reached.sentAt);
+    this.#pending = this.#pending.slice(this.#pending.indexOf(reached) + 1);
+    this.#reported = -1;
+    this.#cancelReconnect();
+    // The stream's node cannot read, so move to the one that could.
+    if (this.isSelfConfirming && this.needsRead()) this.#stream?.connection.abort();
   }
 
-  /** A stream that is late and idle reconnects once, to the node that has served the read. */
-  async #untilReported(revision: number, signal: AbortSignal): Promise<void> {
-    signal.throwIfAborted();
-    if (this.#reported >= revision) return;
-    const stream = this.#stream;
-    const reconnect = (): void => {
+  /** A stream that is late and idle reconnects, to the node that has served the read. */
+  #reconnectAfter(ms: number): void {
+    this.#reconnectTimer = setTimeout(() => {
       const leftMs = this.#activeAt + ACTIVE_MS - performance.now();
-      if (leftMs > 0) timer = setTimeout(reconnect, leftMs);
-      else stream?.abort();
-    };
-    let timer = setTimeout(reconnect, this.isStale ? STALE_CATCH_UP_MS : CATCH_UP_MS);
-    const { promise, resolve } = Promise.withResolvers<unknown>();
-    this.#onReport = () => {
-      if (this.#reported >= revision) resolve(null);
-    };
-    signal.addEventListener("abort", resolve);
-    await promise;
-    signal.removeEventListener("abort", resolve);
-    clearTimeout(timer);
+      if (leftMs > 0) this.#reconnectAfter(Math.min(leftMs, ACTIVE_MS));
+      else this.#stream?.connection.abort();
+    }, ms);
+  }
+
+  #cancelReconnect(): void {
+    clearTimeout(this.#reconnectTimer);
+    this.#reconnectTimer = undefined;
   }
 }

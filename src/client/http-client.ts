@@ -4,6 +4,7 @@
  * Uses undici directly, because `fetch` hides that distinction and would normalize the key `..` out
  * of the path. Connections are pooled, and idle ones do not keep the process alive.
  */
+import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Dispatcher } from "undici";
 import type { Endpoint } from "./endpoint.ts";
 import { badResponseError, parseError, QuorateError } from "./error.ts";
@@ -20,6 +21,8 @@ export interface HttpRequest {
   readonly body?: Uint8Array;
   /** A body to send as JSON. */
   readonly json?: object;
+  /** Whether the connection is closed after the response, instead of being pooled. */
+  readonly closesConnection?: boolean;
 }
 
 /** A successful response. */
@@ -72,6 +75,8 @@ export class HttpClient {
     try {
       const response = await this.#agent.request(options);
       const body = await response.body.text();
+      // undici frees the connection in the next turn. An earlier request would open a second one.
+      await nextTurn();
       return { status: checkedStatus(response, body), body };
     } catch (error) {
       throw asQuorateError(endpoint, error, signal);
@@ -111,6 +116,7 @@ function optionsFor(endpoint: Endpoint, { method, path, json, ...request }: Http
     path: endpoint.path + path,
     headers: { ...endpoint.headers, ...type, ...request.headers },
     ...(body !== undefined && { body }),
+    ...(request.closesConnection === true && { reset: true }),
   };
 }
 

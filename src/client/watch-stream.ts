@@ -50,6 +50,8 @@ export type WatchEvent = PutEvent | GoneEvent | BookmarkEvent | ResetEvent;
 export interface Batch {
   readonly revision: number;
   readonly events: readonly WatchEvent[];
+  /** The stream has now sent all that was acknowledged up to this long after it was opened. */
+  readonly confirmedMs?: number;
 }
 
 /** Exceeds the largest event: two 8 MiB values, with every byte escaped as `\u0000` in JSON. */
@@ -82,10 +84,15 @@ export async function* decodeBatches(
       if (event !== null) events.push(event);
       // Only the last event of a revision has an ID, so that a watch never resumes mid-revision.
       if (message.id === undefined) continue;
-      yield { revision: Number(message.id), events };
+      yield { revision: Number(message.id), events, ...confirmationOf(message) };
       events = [];
     }
   }
+}
+
+function confirmationOf({ event, data }: EventSourceMessage): Pick<Batch, "confirmedMs"> | null {
+  const confirmedMs = event === "progress" ? parseFields(data)["confirmed_ms"] : null;
+  return typeof confirmedMs === "number" ? { confirmedMs } : null;
 }
 
 /** Decodes one event. Returns null for an unknown event type. */

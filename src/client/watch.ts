@@ -11,7 +11,7 @@ import type { HttpRequest, HttpStream } from "./http-client.ts";
 import { LinkedController } from "./linked-controller.ts";
 import { listAll, listPage, type RangeOptions } from "./lists.ts";
 import { backoffMs, pause } from "./retries.ts";
-import type { Confirmation } from "./revision-probe.ts";
+import { CONFIRM_HEADER, type Confirmation } from "./revision-probe.ts";
 import { validateKey, buildQueryString, validateString, validateInteger } from "./values.ts";
 import { type Batch, decodeBatches, putEventOf, type WatchEvent } from "./watch-stream.ts";
 
@@ -34,14 +34,25 @@ export interface WatchOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** A stream that continues the watch. */
+export interface OpenStream {
+  /** Aborting it makes the watch reconnect at once, without a call of `onDisconnect`. */
+  readonly connection: AbortController;
+  /** When the request was sent, by `now()`. */
+  readonly sentAt: number;
+  readonly cluster: string | null;
+  /** Whether the node sends confirmations. */
+  readonly isSelfConfirming: boolean;
+}
+
 /** The calls through which `follow` tracks the state of its watch. */
 export interface WatchHooks {
   /** Whether a started watch retries after a transient error. */
   mayRetry(): boolean;
   /** Called between the existing keys and `synced`. A rejection counts as a failure of the list. */
   onListed(listed: Confirmation): Promise<void>;
-  /** Aborting `stream` makes the watch reconnect at once, without a call of `onDisconnect`. */
-  onConnect(stream: AbortController): void;
+  readonly wantsConfirmations: boolean;
+  onOpen(stream: OpenStream): void;
   onData(): void;
   onDisconnect(): void;
 }
@@ -134,10 +145,13 @@ export async function* batchesOf(
         yield { revision: event.revision, events: [event] };
       }
       needsKeys = false;
-      hooks?.onConnect(connection);
+      const sentAt = now();
       const stream = await caller.open(requestOf(options, position), { signal: connection.signal });
       hasStarted = true;
       needsKeys = isFromAnotherCluster(stream, position);
+      const isSelfConfirming = CONFIRM_HEADER in stream.headers;
+      const { cluster } = position;
+      if (!needsKeys) hooks?.onOpen({ connection, sentAt, cluster, isSelfConfirming });
       for await (const batch of decodeBatches(stream.chunks, () => hooks?.onData())) {
         // Leaving the loop closes the stream.
         if (needsKeys) break;
@@ -200,7 +214,7 @@ async function* currentKeys(
       yield putEventOf(entry, null);
     }
   }
-  await hooks?.onListed({ revision, sentAt });
+  await hooks?.onListed({ revision, sentAt, cluster });
   position.revision = revision;
   position.isGiven = false;
   position.cluster = cluster;
@@ -240,12 +254,14 @@ export function rangeOf({ key, prefix }: WatchOptions): RangeOptions {
   return key === undefined ? { prefix } : { start: key, end: `${key}\0` };
 }
 
-function requestOf(options: WatchOptions, { revision: since, isGiven }: Position): HttpRequest {
-  const { key, prefix, events, previous } = options;
+function requestOf(options: InternalWatchOptions, position: Position): HttpRequest {
+  const { key, prefix, events, previous, hooks } = options;
+  const { revision: since, isGiven } = position;
   const query = buildQueryString({ key, prefix, since, events: events?.join(","), prev: previous });
   // A node waits if `since` is slightly in the future, but rejects a future Last-Event-ID.
-  const headers = isGiven ? {} : { "last-event-id": String(since) };
-  return { method: "GET", path: `/v1/watch${query}`, headers };
+  const resume = !isGiven && { "last-event-id": String(since) };
+  const confirm = hooks?.wantsConfirmations && { [CONFIRM_HEADER]: "true" };
+  return { method: "GET", path: `/v1/watch${query}`, headers: { ...resume, ...confirm } };
 }
 
 export function checkOptions({ key, prefix, since, initial, events }: WatchOptions): void {

@@ -12,7 +12,11 @@ let uptimeAheadMs = os.uptime() * 1_000;
 vi.useFakeTimers();
 vi.spyOn(os, "uptime").mockImplementation(() => (performance.now() + uptimeAheadMs) / 1_000);
 vi.spyOn(timers, "setTimeout").mockImplementation(async (ms, _value, { signal }) => {
-  await new Promise((resolve) => setTimeout(resolve, ms));
+  const { promise, resolve } = Promise.withResolvers();
+  setTimeout(resolve, signal.aborted ? 0 : ms);
+  signal.addEventListener("abort", resolve);
+  await promise;
+  signal.removeEventListener("abort", resolve);
   signal.throwIfAborted();
 });
 syncBuiltinESMExports();
@@ -25,6 +29,14 @@ const failure = (code, status, details?) =>
 /** Stands in for a `Caller`. */
 class ScriptedCluster {
   timeoutMs = 5_000;
+  endpoints = ["http://node"];
+  id = "a";
+  /** Whether the nodes ignore `Quorate-Confirm`, as earlier releases do. */
+  isOld = false;
+  /** The rate of the nodes' clocks, relative to the client's. */
+  clockRate = 1;
+  /** The cluster to which a load balancer sends new connections, if not to this one. */
+  successor = null;
   /** The keys at each revision. */
   states = [new Map(), new Map()];
   compacted = 0;
@@ -56,9 +68,14 @@ class ScriptedCluster {
     this.onRead.mockRejectedValue(failure("NO_LEADER", 503));
   }
 
-  async call({ path }) {
-    const query = new URLSearchParams(path.split("?")[1]);
-    await this.onRead(query);
+  async call(call) {
+    if (this.successor !== null) return this.successor.call(call);
+    const [path, search] = call.path.split("?");
+    const isConfirmation = "quorate-confirm" in (call.headers ?? {}) && !this.isOld;
+    if (path === "/v1/cluster" && !isConfirmation) return { cluster_id: this.id };
+    const query = new URLSearchParams(search);
+    await this.onRead(query, call);
+    if (isConfirmation) return { cluster_id: this.id, revision: this.revision };
     const revision = Number(query.get("revision") ?? this.revision);
     if (revision < this.compacted)
       throw failure("REVISION_COMPACTED", 410, { oldest: this.compacted });
@@ -68,6 +85,7 @@ class ScriptedCluster {
   }
 
   async open({ headers }, { signal }) {
+    if (this.successor !== null) return this.successor.open({ headers }, { signal });
     const chunks = addAbortSignal(signal, new PassThrough());
     let sent = Number(headers["last-event-id"]);
     const send = ([type, data], isLast) => {
@@ -80,12 +98,19 @@ class ScriptedCluster {
         for (const event of events) send(event, event === events.at(-1));
       }
     };
-    const progress = () => send(["progress", { revision: sent }], true);
+    const confirms = "quorate-confirm" in headers && !this.isOld;
+    const openedAt = performance.now();
+    const progress = () => {
+      const isConfirmed = confirms && stream.stuckAt === Number.POSITIVE_INFINITY;
+      const confirmed_ms = (performance.now() - openedAt) * this.clockRate;
+      send(["progress", { revision: sent, ...(isConfirmed && { confirmed_ms }) }], true);
+    };
     const stream = { chunks, flush, stuckAt: this.stuckAt, timer: setInterval(progress, 10_250) };
     this.streams.push(stream);
     flush();
     progress();
-    return { headers: {}, chunks };
+    const offer = confirms && { "quorate-confirm": "true" };
+    return { headers: { "quorate-cluster-id": this.id, ...offer }, chunks };
   }
 
   #eventsAt(revision) {
@@ -138,9 +163,21 @@ test("a revision that arrives slowly is not interrupted", async () => {
   expect([cluster.streams.length, followed.value]).toEqual([1, "new"]);
 });
 
-describe("isStale", () => {
+const WITH_TLS = { endpoints: ["https://node"] };
+const SETUPS = [
+  ["without TLS", {}],
+  ["with TLS", WITH_TLS],
+  ["with an earlier release", { isOld: true }],
+  ["with TLS and an earlier release", { ...WITH_TLS, isOld: true }],
+];
+
+const clusterWith = (setup) => Object.assign(new ScriptedCluster(), setup);
+
+describe.each(SETUPS)("isStale %s", (_, setup) => {
+  const isSelfConfirming = setup === WITH_TLS;
+
   async function start() {
-    const cluster = new ScriptedCluster();
+    const cluster = clusterWith(setup);
     cluster.write({ k: "old" });
     return { cluster, ...(await track(followKey(cluster, "k"))) };
   }
@@ -161,7 +198,7 @@ describe("isStale", () => {
     expect([followed.value, followed.isStale]).toEqual(["old", true]);
     cluster.stuckAt = Number.POSITIVE_INFINITY;
     cluster.onRead.mockReset();
-    await pass(4_000);
+    await pass(isSelfConfirming ? 12_000 : 4_000);
     expect([followed.value, followed.isStale]).toEqual(["new", false]);
   });
 
@@ -211,7 +248,7 @@ describe("isStale", () => {
   });
 
   test("stays false on a busy cluster, where many values share their reads", async () => {
-    const cluster = new ScriptedCluster();
+    const cluster = clusterWith(setup);
     const all = [];
     for (let count = 0; count < 50; count++) {
       all.push((await track(followKey(cluster, "k"))).followed);
@@ -224,8 +261,117 @@ describe("isStale", () => {
       expect(all.filter(({ isStale }) => isStale)).toHaveLength(0);
     }
     expect(cluster.streams).toHaveLength(50);
-    expect(cluster.onRead.mock.calls.length).toBeLessThanOrEqual(100);
+    expect(cluster.onRead.mock.calls.length).toBeLessThanOrEqual(isSelfConfirming ? 1 : 20);
   });
+
+  test.each([0, 5])("another cluster with %i changes confirms nothing", async (changes) => {
+    const { cluster, followed } = await start();
+    const other = clusterWith({ ...setup, id: "b" });
+    for (let count = 0; count < changes; count++) other.write({ k: "new" });
+    cluster.successor = other;
+    await pass(isSelfConfirming ? 301_000 : 11_000);
+    expect([followed.value, followed.isStale]).toEqual([changes > 0 ? "new" : null, false]);
+  });
+
+  test("is true while only the reads reach another cluster, and they stay rare", async () => {
+    const { cluster, followed } = await start();
+    cluster.cutOff();
+    const other = clusterWith({ ...setup, id: "b" });
+    cluster.call = (call) => other.call(call);
+    await pass(60_000);
+    expect(followed.isStale).toBe(true);
+    expect(other.onRead.mock.calls.length).toBeLessThanOrEqual(6);
+    expect(cluster.streams.length).toBeLessThanOrEqual(7);
+  });
+
+  test("a clock that jumps ahead and back neither adds reads nor stops them", async () => {
+    const { cluster, followed } = await start();
+    const clock = performance.now.bind(performance);
+    const jump = vi.spyOn(performance, "now").mockImplementation(() => clock() + 3_600_000);
+    uptimeAheadMs -= 3_600_000;
+    cluster.onRead.mockImplementation(() => new Promise((resolve) => setTimeout(resolve, 30)));
+    await pass(25_000);
+    jump.mockRestore();
+    uptimeAheadMs += 3_600_000;
+    cluster.onRead.mockClear();
+    await pass(60_000);
+    expect(cluster.onRead.mock.calls.length).toBeLessThanOrEqual(6);
+    expect(followed.isStale).toBe(false);
+    cluster.cutOff();
+    await pass(30_001);
+    expect(followed.isStale).toBe(true);
+  });
+});
+
+describe("a stream that confirms itself", () => {
+  async function start(setup = {}) {
+    const cluster = clusterWith({ ...WITH_TLS, ...setup });
+    const { followed } = await track(followKey(cluster, "k"));
+    cluster.onRead.mockClear();
+    return { cluster, followed };
+  }
+
+  test.each([1, 1.5])("is stale if it is delayed (clock rate %d)", async (clockRate) => {
+    const { cluster, followed } = await start({ clockRate });
+    await pass(200_000);
+    const [{ chunks }] = cluster.streams;
+    const write = chunks.write.bind(chunks);
+    chunks.write = (text) => setTimeout(() => chunks.writable && write(text), 100_000);
+    cluster.onRead.mockRejectedValue(failure("NO_ANSWER", 0));
+    await pass(125_000);
+    expect(followed.isStale).toBe(true);
+  });
+
+  test("is replaced before a slow clock of its node makes it stale", async () => {
+    const { cluster, followed } = await start({ clockRate: 0.95 });
+    for (let second = 0; second < 1_000; second++) {
+      await pass(1_000);
+      expect(followed.isStale).toBe(false);
+    }
+    expect(cluster.onRead.mock.calls.length).toBeLessThanOrEqual(3);
+  });
+
+  test("that was slow to open causes no further connections", async () => {
+    const { cluster, followed } = await start();
+    const open = cluster.open.bind(cluster);
+    cluster.open = (...request) =>
+      timers.setTimeout(9_000, null, request[1]).then(() => open(...request));
+    cluster.streams[0].chunks.end();
+    await pass(120_000);
+    expect([followed.isStale, cluster.streams.length]).toEqual([false, 2]);
+    expect(cluster.onRead).not.toHaveBeenCalled();
+  });
+
+  test("needs no read after a reconnection, and few without a quorum", async () => {
+    const { cluster, followed } = await start();
+    cluster.streams[0].chunks.end();
+    await pass(1_000);
+    expect([followed.isStale, cluster.onRead.mock.calls.length]).toEqual([false, 0]);
+    cluster.cutOff();
+    await pass(60_000);
+    expect(cluster.onRead.mock.calls.length).toBeLessThanOrEqual(6);
+  });
+});
+
+test("with TLS and an earlier release, the reads rarely close their connection", async () => {
+  const cluster = clusterWith({ ...WITH_TLS, isOld: true });
+  await track(followKey(cluster, "k"));
+  cluster.onRead.mockClear();
+  await pass(295_000);
+  const closes = cluster.onRead.mock.calls.map(([, call]) => call.closesConnection);
+  expect(closes).toEqual(Array(29).fill(false));
+  await pass(10_000);
+  expect(cluster.onRead.mock.lastCall[1].closesConnection).toBe(true);
+});
+
+test("reading isStale in a loop does not ask the system for each read", async () => {
+  const { followed } = await track(followKey(new ScriptedCluster(), "k"));
+  vi.mocked(os.uptime).mockClear();
+  for (let count = 0; count < 100; count++) expect(followed.isStale).toBe(false);
+  expect(vi.mocked(os.uptime).mock.calls.length).toBeLessThanOrEqual(1);
+  uptimeAheadMs += 3_600_000;
+  vi.setSystemTime(Date.now() + 3_600_000);
+  expect(followed.isStale).toBe(true);
 });
 
 describe("observe", () => {

@@ -30,6 +30,7 @@ function scripted(keys, script) {
   const receive = () => script[++requests]?.(cluster);
   const caller = {
     timeoutMs: TIMEOUT_MS,
+    endpoints: ["http://node"],
     async call({ path }) {
       receive();
       if (path === "/v1/cluster") return { cluster_id: cluster.id };
