@@ -36,7 +36,10 @@ export const watchEvent = z
       prev: z.unknown().optional().describe("with prev=true: the previous state of the key"),
     }),
     z.strictObject({ ...named, mod_revision: revision, prev: z.unknown().optional() }),
-    z.strictObject({ revision }),
+    z.strictObject({
+      revision,
+      confirmed_ms: z.number().optional().describe("see the request header Quorate-Confirm"),
+    }),
   ])
   .meta({
     id: "WatchEvent",

@@ -159,8 +159,7 @@ export class KvService {
   readonly #caughtUpCallbacks: (() => void)[] = [];
 
   constructor(given: KvServiceDeps) {
-    const timeouts = timeoutsFor(given.limits.electionMs);
-    this.timeouts = timeouts;
+    const timeouts = (this.timeouts = timeoutsFor(given.limits.electionMs));
     this.traffic = new Traffic(given.clock);
     const deps = { ...given, timeouts, traffic: this.traffic };
     const { node, store, leaders, clock, limits, capacity, audit } = deps;
@@ -179,10 +178,7 @@ export class KvService {
     const readBarrier = new ReadBarrier({ ...deps, readIndexes, lag, load: this.load });
     this.#readBarrier = readBarrier;
     this.readProbe = new ReadProbe({ ...deps, readBarrier });
-    this.sharedRead = new SharedRead({
-      store,
-      tryCatchUp: () => this.tryCatchUp(timeouts.requestMs),
-    });
+    this.sharedRead = new SharedRead({ ...deps, readBarrier });
     const forwarding = forwardCalls({ ...deps, guard, callTimeoutMs });
     const permissions = (this.permissions = new Permissions({ store, audit }));
     const writer = new Writer({

@@ -14,12 +14,15 @@ beforeAll(async () => {
   fixture = await clusterAndClient({ size: 1 });
 });
 afterAll(() => fixture.end());
-beforeEach(() => void vi.spyOn(process, "emitWarning").mockImplementation(() => {}));
+let warnings: unknown[];
+beforeEach(() => {
+  warnings = [];
+  vi.spyOn(process, "emitWarning").mockImplementation((text) => void warnings.push(text));
+});
 afterEach(() => void vi.restoreAllMocks());
 
 const newClient = () => clientOf({ endpoints: fixture.client.endpoints });
 const keysOf = (name: string) => fixture.client.count({ prefix: `locks/${name}/` });
-const warnings = () => vi.mocked(process.emitWarning).mock.calls.map(([text]) => text);
 
 test("withLock keeps its lock until the work ends, and releases it after close", async () => {
   const client = newClient();
@@ -42,7 +45,7 @@ test("close warns about the locks that are still held", async () => {
   await client.lock("kept", LASTING);
   await client.withLock("released", LASTING, () => {});
   await client.close();
-  expect(warnings()).toEqual([expect.stringContaining('"kept"')]);
+  expect(warnings).toEqual([expect.stringContaining('"kept"')]);
 });
 
 test("a lock is given up if its client is closed before the grant arrives", async () => {

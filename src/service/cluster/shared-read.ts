@@ -1,4 +1,6 @@
 /** Linearizable reads of the revision, which the watches that ask for confirmations share. */
+import type { Timeouts } from "../../lib/timeouts.ts";
+import type { ReadBarrier } from "./read-barrier.ts";
 
 /** No later revision was acknowledged before `startedAt`. */
 export interface RevisionRead {
@@ -9,8 +11,8 @@ export interface RevisionRead {
 
 export interface SharedReadDeps {
   readonly store: { readonly revision: number };
-  /** Resolves to whether this node has applied all that was committed before the call. */
-  readonly tryCatchUp: () => Promise<boolean>;
+  readonly readBarrier: Pick<ReadBarrier, "tryWaitForReadIndex">;
+  readonly timeouts: Pick<Timeouts, "requestMs">;
 }
 
 export class SharedRead {
@@ -24,9 +26,10 @@ export class SharedRead {
   /** Resolves to a read that started at this time or later, or to null if the read fails. */
   async since(time: number): Promise<RevisionRead | null> {
     if (this.#latest !== null && this.#latest.startedAt >= time) return this.#latest;
+    const { store, readBarrier, timeouts } = this.#deps;
     const startedAt = performance.now();
-    if (!(await this.#deps.tryCatchUp())) return null;
-    this.#latest = { revision: this.#deps.store.revision, startedAt };
+    if (!(await readBarrier.tryWaitForReadIndex(timeouts.requestMs))) return null;
+    this.#latest = { revision: store.revision, startedAt };
     return this.#latest;
   }
 }
