@@ -39,9 +39,9 @@ export interface Session {
 
 /**
  * The kind of a command, which determines how an unknown outcome is reported. `copy` is a read that
- * fails if its output is closed early.
+ * fails if its output is closed early. `files` changes local files, and continues without output.
  */
-export type CommandKind = "read" | "copy" | "write" | "members";
+export type CommandKind = "read" | "copy" | "files" | "write" | "members";
 
 /** Error codes for a missing object or a failed condition. They map to exit code 1. */
 const EXPECTED_ERROR_CODES = new Set([
@@ -204,6 +204,7 @@ export function exitOnOutputError(
   { code, message }: NodeJS.ErrnoException,
   commandKind: CommandKind,
 ): void {
+  if (commandKind === "files") return;
   if (code === "EPIPE" && commandKind === "read") process.exit(EXIT.done);
   if (code === "EPIPE" && commandKind !== "copy") return;
   const isWrite = commandKind === "write";

@@ -96,8 +96,7 @@ function addPullCommand(program: Command): void {
         throw new CommandError(`specify the program after --, as in: ${example}`, EXIT.usage);
       }
       const { pull } = await (flags.watch ? import("./pull-watch.ts") : import("./pull.ts"));
-      // As a write, a pull outlasts a reader of its output that has left.
-      await withSession(flags, flags.dryRun ? "read" : "write", (session) =>
+      await withSession(flags, flags.dryRun ? "read" : "files", (session) =>
         pull(session, { folder, prefix, words }, flags),
       );
     });

@@ -3,6 +3,7 @@ import { Buffer } from "node:buffer";
 import { closeSync, constants, lstatSync, openSync, readdirSync, readSync } from "node:fs";
 import type { Stats } from "node:fs";
 import { getSystemErrorMessage } from "node:util";
+import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { displayValue } from "../output.ts";
 import { nameOfText } from "./names.ts";
@@ -40,6 +41,21 @@ export class Folder {
       if (isRefusedName(error)) return null;
       throw error;
     }
+  }
+
+  /** Differs once the folder has been replaced, or its link leads to another one. */
+  identity(): string {
+    const stats = unlessRefused(() => this.stat(""));
+    if (stats === null) return "";
+    // Inode numbers are reused. Where a file has no birth time, Node.js reports its last change.
+    const bornAt = stats.birthtimeMs === stats.ctimeMs ? 0 : stats.birthtimeMs;
+    return `${stats.dev} ${stats.ino} ${bornAt}`;
+  }
+
+  /** An error for an entry that the command cannot handle. */
+  refusal(name: string, problem: string): CommandError {
+    const text = `${this.display(name)} ${problem}; fix it, or add --exclude`;
+    return new CommandError(text, EXIT.failed);
   }
 
   /** Converts an error of the file system. Rethrows any other. */

@@ -29,9 +29,10 @@ export class Mirror {
   readonly #tree = new KeyTree();
   /** The keys that cannot be files, and those of locks. A file with such a name is left alone. */
   readonly #unwritten = new Set<string>();
-  readonly #locks = new Set<string>();
   /** The names to compare in the next round, or null for all. */
   #changed: Set<string> | null = null;
+  /** The folder that the last round has written. */
+  #identity = "";
   readonly #verified = new Set<string>();
   /** The skipped keys that `takeSkipped` has yet to return, and those that it has returned. */
   readonly #newlySkipped = new Map<string, SkipReason>();
@@ -46,35 +47,29 @@ export class Mirror {
     return this.#tree.hasFiles;
   }
 
-  get lockCount(): number {
-    return this.#locks.size;
-  }
-
   /** Notes the value of a key, that it belongs to a lock, or with null that it is deleted. */
   set(name: string, value: Uint8Array | "lock" | null): void {
     if (this.#options.isExcluded(name)) return;
-    for (const each of [this.#unwritten, this.#locks, this.#reported, this.#newlySkipped]) {
-      each.delete(name);
-    }
-    const bytes = value === "lock" ? null : value;
+    for (const each of [this.#unwritten, this.#reported, this.#newlySkipped]) each.delete(name);
     const ofName = this.#problemOfName(name);
-    const hasStrayValue = isFolderName(name) && bytes !== null && bytes.length > 0;
-    const problem = ofName ?? (hasStrayValue ? "folder_value" : null);
-    if (value === "lock") this.#locks.add(name);
-    if (bytes !== null && problem !== null) {
+    const problem = value === null ? null : (ofName ?? problemOfValue(name, value));
+    if (problem !== null) {
       if (!isFolderName(name)) this.#unwritten.add(name);
       this.#newlySkipped.set(name, problem);
     }
     if (ofName !== null) return;
-    this.#tree.set(name, problem === null ? bytes : null);
+    this.#tree.set(name, problem === null && value !== "lock" ? value : null);
     this.#changed?.add(name);
   }
 
   /** Compares the keys with the folder. Throws CommandError. */
   plan(): PullPlan {
     const { folder, deletes, isExcluded } = this.#options;
-    const isSpared = (name: string): boolean =>
-      this.#locks.has(name) || this.#unwritten.has(name) || isExcluded(name);
+    const isSpared = (name: string): boolean => this.#unwritten.has(name) || isExcluded(name);
+    if (folder.identity() !== this.#identity) {
+      this.#changed = null;
+      this.#verified.clear();
+    }
     const [verified, progress] = [this.#verified, this.#progress];
     try {
       const options = { folder, deletes, isSpared, verified, progress };
@@ -98,6 +93,7 @@ export class Mirror {
       for (const { name } of entries) this.#verified.add(withoutSlash(name));
     }
     this.#noteSkipped(done);
+    this.#identity = folder.identity();
     this.#changed = new Set();
     for (const [name, reason] of done.skipped) {
       if (PASSING_REASONS.has(reason)) this.#changed.add(name);
@@ -127,6 +123,11 @@ export class Mirror {
     const pathBytes = this.#options.folder.root.length + STAGING_PATH_BYTES + name.length;
     return problemOfName(name) ?? (pathBytes >= PATH_BYTES_MAX ? "too_long" : null);
   }
+}
+
+function problemOfValue(name: string, value: Uint8Array | "lock"): SkipReason | null {
+  if (value === "lock") return value;
+  return isFolderName(name) && value.length > 0 ? "folder_value" : null;
 }
 
 function withoutSlash(name: string): string {

@@ -6,10 +6,11 @@ import { Buffer, isUtf8 } from "node:buffer";
 
 /** Why a key is not written as a file. */
 export const SKIP_REASONS = {
+  lock: "it belongs to a lock or an election",
   invalid_path: "its name has an empty, . or .. segment",
   reserved: ".git and names that begin with .quorate are reserved",
   invalid_name: "its name has a NUL or invalid UTF-8, or the file system refuses it",
-  too_long: "its name is too long for a file",
+  too_long: "its name is too long, or nested too deeply, for a file",
   folder_value: "it ends with a slash, but has a value",
   has_children: "other keys need its name for a folder",
   in_the_way: "a link, file or folder is in its way, which only --delete removes",
@@ -20,6 +21,8 @@ export const SKIP_REASONS = {
 export type SkipReason = keyof typeof SKIP_REASONS;
 
 const SEGMENT_BYTES_MAX = 255;
+/** Folders are compared by recursion, and a key could have 2,000 segments. */
+const SEGMENTS_MAX = 256;
 const NOT_ASCII = /[\x80-\xff]/;
 
 export function nameOfText(text: string): string {
@@ -50,12 +53,17 @@ export function fold(segment: string): string {
 export function problemOfName(name: string): SkipReason | null {
   const isInvalid = NOT_ASCII.test(name) && !isUtf8(Buffer.from(name, "latin1"));
   if (isInvalid || name.includes("\0")) return "invalid_name";
+  if (isTooDeep(name)) return "too_long";
   for (const segment of segmentsOf(name)) {
     if (segment === "" || segment === "." || segment === "..") return "invalid_path";
     if (resemblesReserved(segment)) return "reserved";
     if (segment.length > SEGMENT_BYTES_MAX) return "too_long";
   }
   return null;
+}
+
+export function isTooDeep(name: string): boolean {
+  return name.length > SEGMENTS_MAX && segmentsOf(name).length > SEGMENTS_MAX;
 }
 
 /** The empty name is the folder itself, and has no segments. */

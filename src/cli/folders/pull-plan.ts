@@ -7,7 +7,7 @@ import type { Progress } from "../progress.ts";
 import { pluralize } from "../units.ts";
 import { type Folder, readWholeFile } from "./folder.ts";
 import { isFolderNode, type KeyNode } from "./key-tree.ts";
-import { fold, resemblesReserved, segmentsOf, type SkipReason } from "./names.ts";
+import { fold, isTooDeep, resemblesReserved, segmentsOf, type SkipReason } from "./names.ts";
 
 /** The start of the names of the folders in which files are staged. */
 export const STAGING = ".quorate-staging-";
@@ -218,6 +218,7 @@ class Planner {
     const stats = this.#stat(name);
     if (stats === null) return true;
     if (!stats.isFile() && isSpared(`${name}/`)) return false;
+    if (isTooDeep(name)) throw this.#folder.refusal(name, "is nested too deeply");
     if (!stats.isDirectory()) {
       removals.push({ name, isListed: true });
       return true;

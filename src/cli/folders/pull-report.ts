@@ -4,7 +4,7 @@ import type { Output } from "../output.ts";
 import { countFields, type Counts, formatSkip, noCounts, resultText } from "../step-preview.ts";
 import type { Folder } from "./folder.ts";
 import type { Mirror } from "./mirror.ts";
-import { SKIP_REASONS } from "./names.ts";
+import { SKIP_REASONS, type SkipReason } from "./names.ts";
 import { removalsOf } from "./pull-apply.ts";
 import type { PullPlan } from "./pull-plan.ts";
 
@@ -18,9 +18,7 @@ export interface Reported {
 export interface Round {
   readonly plan: PullPlan;
   readonly revision: number;
-  /** The numbers of keys that were named as skipped, and of those that belong to locks. */
-  readonly skipped: number;
-  readonly locks: number;
+  readonly skipped: readonly SkipReason[];
 }
 
 interface FileChange {
@@ -28,13 +26,13 @@ interface FileChange {
   readonly action: "create" | "update" | "delete";
 }
 
-/** Names the keys that have been skipped since the last call, and returns their number. */
-export function printSkipped({ output, prefix }: Reported, mirror: Mirror): number {
+/** Names the keys that have been skipped since the last call, and returns their reasons. */
+export function printSkipped({ output, prefix }: Reported, mirror: Mirror): SkipReason[] {
   const skipped = mirror.takeSkipped();
   for (const [name, reason] of skipped) {
     output.printResult(formatSkip(prefix + name, reason, SKIP_REASONS[reason]));
   }
-  return skipped.size;
+  return [...skipped.values()];
 }
 
 export function printResult({ output, folder }: Reported, round: Round): void {
@@ -58,8 +56,8 @@ export function printPlan({ output, folder }: Reported, round: Round): void {
   output.print(`To pull revision ${revision} into ${oneLine(path)}: ${plan}.`, data);
 }
 
-function countsOf({ plan, skipped, locks }: Round): Counts {
-  const counts = { ...noCounts(), skip: skipped + locks, locks };
+function countsOf({ plan, skipped }: Round): Counts {
+  const counts = { ...noCounts(), skip: skipped.length };
   for (const { action } of changesOf(plan)) counts[action]++;
   return counts;
 }

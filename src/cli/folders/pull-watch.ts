@@ -44,7 +44,8 @@ class Watch {
   readonly #signal: AbortSignal;
   readonly #changes = new ChangedKeys();
   #mirror: Mirror;
-  #hasReported = false;
+  /** False until a round has written the folder, and after one has failed to. */
+  #holdsRevision = false;
   #isEmpty = false;
   /** The number of rounds in a row that have failed. */
   #failures = 0;
@@ -109,21 +110,8 @@ class Watch {
   async #round(): Promise<void> {
     const [job, signal] = [this.#job, this.#signal];
     const revision = await this.#takeChanges();
-    const mirror = this.#mirror;
-    if (!mirror.hasFiles) {
-      printSkipped(job, mirror);
-      if (!this.#isEmpty) job.session.warn(`${noFilesText(job)}; waiting for keys`);
-      this.#isEmpty = true;
-      return;
-    }
-    this.#isEmpty = false;
-    const plan = await mirror.write({ beforeChange: () => job.reload.markPending(), signal });
-    const skipped = printSkipped(job, mirror);
-    const hasChanged = plan.writes.length + plan.removals.length > 0;
-    if (hasChanged || !this.#hasReported) {
-      printResult(job, { plan, revision, skipped, locks: mirror.lockCount });
-      this.#hasReported = true;
-    }
+    const hasChanged = await this.#writeFiles(revision);
+    if (!this.#holdsRevision) return;
     // A revision that changes no file, such as that of a lock, does not shorten the backoff.
     if (!hasChanged && this.#retryTimer !== null) return;
     signal.throwIfAborted();
@@ -132,6 +120,27 @@ class Watch {
     this.#failures = 0;
     clearTimeout(this.#retryTimer ?? undefined);
     this.#retryTimer = null;
+  }
+
+  /** Resolves to whether a file has changed. */
+  async #writeFiles(revision: number): Promise<boolean> {
+    const [job, mirror] = [this.#job, this.#mirror];
+    const wasEmpty = this.#isEmpty;
+    this.#isEmpty = !mirror.hasFiles;
+    if (this.#isEmpty) {
+      printSkipped(job, mirror);
+      if (!wasEmpty) job.session.warn(`${noFilesText(job)}; waiting for keys`);
+      return false;
+    }
+    const heldRevision = this.#holdsRevision;
+    this.#holdsRevision = false;
+    const beforeChange = (): Promise<void> => job.reload.markPending();
+    const plan = await mirror.write({ beforeChange, signal: this.#signal });
+    this.#holdsRevision = true;
+    const skipped = printSkipped(job, mirror);
+    const hasChanged = plan.writes.length + plan.removals.length > 0;
+    if (hasChanged || !heldRevision) printResult(job, { plan, revision, skipped });
+    return hasChanged;
   }
 
   /** Gives the mirror all changes up to the newest revision, which it returns. */

@@ -12,7 +12,7 @@ import { exclusionsOf } from "./exclusions.ts";
 import { Folder } from "./folder.ts";
 import { LockKeys } from "./lock-keys.ts";
 import { Mirror, type MirrorOptions } from "./mirror.ts";
-import { nameOfText, textOfName } from "./names.ts";
+import { nameOfText, type SkipReason, textOfName } from "./names.ts";
 import { printPlan, printResult, printSkipped, type Reported } from "./pull-report.ts";
 import { Reload } from "./reload.ts";
 
@@ -74,25 +74,29 @@ export async function pull(
   const mirror = await readKeys(job, revision);
   if (!mirror.hasFiles) {
     const skipped = printSkipped(job, mirror);
-    throw new CommandError(noFilesText(job), skipped > 0 ? EXIT.partly : EXIT.no);
+    throw new CommandError(noFilesText(job), isPartial(skipped) ? EXIT.partly : EXIT.no);
   }
-  const locks = mirror.lockCount;
   if (flags.dryRun === true) {
     const plan = mirror.plan();
     const skipped = printSkipped(job, mirror);
-    printPlan(job, { plan, revision, skipped, locks });
-    return skipped > 0 ? EXIT.partly : EXIT.done;
+    printPlan(job, { plan, revision, skipped });
+    return isPartial(skipped) ? EXIT.partly : EXIT.done;
   }
   return await interruptible(async (signal) => {
     const plan = await mirror.write({ beforeChange: () => job.reload.markPending(), signal });
     const skipped = printSkipped(job, mirror);
-    printResult(job, { plan, revision, skipped, locks });
+    printResult(job, { plan, revision, skipped });
     signal.throwIfAborted();
     const code = await job.reload.runIfPending();
-    if (code === EXIT.done) return skipped > 0 ? EXIT.partly : EXIT.done;
+    if (code === EXIT.done) return isPartial(skipped) ? EXIT.partly : EXIT.done;
     session.warn(`the program has exited with code ${code}: the next pull runs it again`);
     return code;
   });
+}
+
+/** The keys of locks are named, but they are no part of the configuration. */
+function isPartial(skipped: readonly SkipReason[]): boolean {
+  return skipped.some((reason) => reason !== "lock");
 }
 
 async function revisionOf({ caller }: Session, { revision, at }: PullFlags): Promise<number> {

@@ -7,7 +7,7 @@ import type { Progress } from "../progress.ts";
 import { pluralize } from "../units.ts";
 import type { IsExcluded } from "./exclusions.ts";
 import { type Folder, readWholeFile } from "./folder.ts";
-import { isReserved, segmentsOf } from "./names.ts";
+import { isReserved, isTooDeep, segmentsOf } from "./names.ts";
 
 export interface FolderContent {
   readonly files: ReadonlyMap<string, Buffer>;
@@ -83,10 +83,13 @@ class FolderReader {
     if (isExcluded(name)) return;
     const found = lstatSync(this.#folder.pathOf(name));
     if (!found.isFile() && isExcluded(`${name}/`)) return;
+    if (isTooDeep(name)) throw this.#folder.refusal(name, "is nested too deeply");
     const entry = found.isSymbolicLink() ? this.#follow(name) : { name, real: path, stats: found };
     if (entry.stats.isFile()) this.#readFile(entry);
-    else if (!entry.stats.isDirectory()) throw this.#refusal(name, "is a FIFO, socket or device");
-    else if (this.#open.includes(`${entry.real}/`)) throw this.#refusal(name, "is a link loop");
+    else if (!entry.stats.isDirectory())
+      throw this.#folder.refusal(name, "is a FIFO, socket or device");
+    else if (this.#open.includes(`${entry.real}/`))
+      throw this.#folder.refusal(name, "is a link loop");
     else this.#readFolder(`${name}/`, entry.real);
     const count = this.#files.size + this.#folders.size;
     if (count <= ENTRIES_MAX && this.#totalBytes <= TOTAL_BYTES_MAX) return;
@@ -97,10 +100,11 @@ class FolderReader {
   #follow(name: string): Entry {
     const real = this.#realPathOf(name);
     const [root = ""] = this.#open;
-    if (!`${real}/`.startsWith(root)) throw this.#refusal(name, "is a link that leaves the folder");
+    if (!`${real}/`.startsWith(root))
+      throw this.#folder.refusal(name, "is a link that leaves the folder");
     // The `.git` of a checkout can hold credentials.
     if (segmentsOf(real.slice(root.length)).includes(".git")) {
-      throw this.#refusal(name, "is a link into .git");
+      throw this.#folder.refusal(name, "is a link into .git");
     }
     return { name, real, stats: lstatSync(Buffer.from(real, "latin1")) };
   }
@@ -108,11 +112,11 @@ class FolderReader {
   #readFile({ name, real, stats: { size } }: Entry): void {
     const { prefix, progress } = this.#options;
     if (prefix.length + name.length > KEY_BYTES_MAX) {
-      throw this.#refusal(name, `needs a key of more than ${KEY_BYTES_MAX} bytes`);
+      throw this.#folder.refusal(name, `needs a key of more than ${KEY_BYTES_MAX} bytes`);
     }
-    if (size > VALUE_BYTES_MAX) throw this.#refusal(name, "is too large for a value");
+    if (size > VALUE_BYTES_MAX) throw this.#folder.refusal(name, "is too large for a value");
     const bytes = readWholeFile(Buffer.from(real, "latin1"), size);
-    if (bytes === null) throw this.#refusal(name, "has changed while it was read");
+    if (bytes === null) throw this.#folder.refusal(name, "has changed while it was read");
     this.#files.set(name, bytes);
     this.#totalBytes += size;
     progress.show(`reading ${pluralize(this.#files.size, "file")}`);
@@ -120,10 +124,5 @@ class FolderReader {
 
   #realPathOf(name: string): string {
     return realpathSync.native(this.#folder.pathOf(name), "latin1");
-  }
-
-  #refusal(name: string, problem: string): CommandError {
-    const text = `${this.#folder.display(name)} ${problem}; fix it, or add --exclude`;
-    return new CommandError(text, EXIT.failed);
   }
 }

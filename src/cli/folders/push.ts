@@ -100,17 +100,18 @@ export async function push(
     diffLabel: flags.diff === true ? "file" : null,
     check: () => check(job, comparison),
   };
+  const exitCode = comparison.skipsFile ? EXIT.partly : EXIT.done;
   if (flags.dryRun === true) {
     const counts = await preview(plan, session.output);
     const summary = { prefix: given.prefix, ...countFields(counts), dry_run: true };
     session.output.print(planText(plan, counts), summary);
     await plan.check();
-    return EXIT.done;
+    return exitCode;
   }
   await approve(plan, session.output, { yes: flags.yes === true, question: "Continue?" });
   const written = await interruptible((signal) => write(job, comparison, signal));
   await report(job, comparison, written);
-  return comparison.skipsFile ? EXIT.partly : EXIT.done;
+  return exitCode;
 }
 
 async function compare(job: Push): Promise<Comparison> {
@@ -194,9 +195,7 @@ async function requireAcceptedSize(job: Push, puts: readonly Step[]): Promise<vo
     const isDeniedPreview = flags.dryRun === true && error.code === "PERMISSION_DENIED";
     if (isDeniedPreview || error.code === "NO_SPACE") return;
     if (error.status !== 413) throw error;
-    const file = folder.display(largest.key.slice(prefix.length));
-    const text = `${file} is too large (${error.message}); fix it, or add --exclude`;
-    throw new CommandError(text, EXIT.failed);
+    throw folder.refusal(largest.key.slice(prefix.length), `is too large (${error.message})`);
   }
 }
 

@@ -1,5 +1,5 @@
 /** `quorate pull --watch` outlasts failures of its program and of the cluster. */
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
@@ -48,7 +48,7 @@ test("changes and deletes arrive, but locks and equal values run nothing", async
   expect(files()).toEqual({ a: "2", "b/c": "2", "ports/80": "1", "ports/81": "2" });
   expect([runs(), skippedIn(command.stdout, "w/")]).toEqual([
     ["1", "2"],
-    { "../odd": "invalid_path" },
+    { "../odd": "invalid_path", "leader/cd1": "lock", "leader/cd2": "lock" },
   ]);
   command.signal("SIGTERM");
   expect((await command.ended).code).toBe(143);
@@ -71,13 +71,15 @@ test("revisions during a run are merged, even if they are compacted meanwhile", 
   expect([runs(), files()]).toEqual([["1", "3"], { a: "3", "ports/80": "2" }]);
 });
 
-test("a failed program is repeated with a growing delay", async () => {
+test("a failed program is repeated with a growing delay, also if all keys go", async () => {
   await setKeys(cli, "f/", { a: "1" });
   const parent = temporaryFolder();
   writeFileSync(join(parent, "fail"), "");
   const { at, reloaded, warned } = watch("f/", parent);
   await warned("the program has exited with code 1; trying again in 1s");
   await warned("trying again in 2s");
+  await setKeys(cli, "f/", { a: null });
+  await warned("waiting for keys");
   rmSync(at("fail"));
   await reloaded("1");
 });
@@ -102,7 +104,7 @@ test("a program that cannot be run ends the command", async () => {
   expect((await cli.run(args)).code).toBe(127);
 });
 
-test("an empty prefix keeps the files, and a deleted folder is written again", async () => {
+test("an empty prefix keeps the files, and a replaced folder is written again", async () => {
   await setKeys(cli, "e/", { a: "1", b: "1" });
   const { at, files, reloaded, warned } = watch("e/");
   await reloaded("1");
@@ -116,6 +118,12 @@ test("an empty prefix keeps the files, and a deleted folder is written again", a
   await setKeys(cli, "e/", { a: "3" });
   await reloaded("3");
   expect(files()).toEqual({ a: "3", c: "2" });
+  // The new folder may get the inode of the old one.
+  rmSync(at("files"), { recursive: true });
+  mkdirSync(at("files"));
+  await setKeys(cli, "e/", { a: "4" });
+  await reloaded("4");
+  expect(files()).toEqual({ a: "4", c: "2" });
 });
 
 test("it waits for a cluster that is down, at its start and later", async () => {

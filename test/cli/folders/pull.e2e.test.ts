@@ -1,10 +1,11 @@
 /** `quorate pull` writes one revision as files, and nothing outside its folder. */
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import * as fs from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
 import { CliFixture } from "../fixture.ts";
+import { PROGRAM } from "../run.ts";
 import { filesOf, jsonLines, putLock, setKeys, skippedIn, writeFiles } from "./files.ts";
 
 let cli: CliFixture;
@@ -47,11 +48,12 @@ test("keys that cannot be files are named, and the rest is written", async () =>
     "\xff": "invalid_name",
     ["n".repeat(256)]: "too_long",
     [`${"d".repeat(200)}/`.repeat(20) + "f".repeat(60)]: "too_long",
+    [`${"d/".repeat(1_900)}f`]: "too_long",
     "value/": "folder_value",
     "": "folder_value",
     both: "has_children",
   };
-  const written = { "both/inner": "1", ["n".repeat(255)]: "1" };
+  const written = { "both/inner": "1", [`${"e/".repeat(255)}f`]: "1", ["n".repeat(255)]: "1" };
   await setKeys(cli, "odd/", { ...reasons, ...written });
   const parent = temporaryFolder();
   for (const flags of [["--dry-run"], [], ["--delete"]]) {
@@ -89,7 +91,7 @@ test("--dry-run lists what --delete removes, but not reserved or excluded names"
   await setKeys(cli, "del/", { a: "1", "b.local": "1" });
   const flags = ["--delete", "--exclude", "*.local"];
   const { stdout } = await pull("del/", folder, ...flags, "--dry-run", "--", "false");
-  const changes = jsonLines(stdout).slice(0, -1);
+  const changes = jsonLines(stdout).filter(({ file }) => file !== undefined);
   expect(changes.map(({ action, file }) => [action, file].join(" ")).sort()).toEqual([
     `delete ${folder}/gone/x/y`,
     `delete ${folder}/old/stale`,
@@ -119,8 +121,28 @@ test("a past revision tells a lock from a key that has expired since", async () 
   const revision = await setKeys(cli, "past/", { a: "1" });
   await cli.call(["lease", "revoke", String(0xbcf)]);
   const folder = temporaryFolder();
-  expect((await pull("past/", folder, "--revision", String(revision))).code).toBe(0);
+  const { code, stdout } = await pull("past/", folder, "--revision", String(revision));
+  expect([code, skippedIn(stdout, "past/")]).toEqual([0, { "leader/bcf": "lock" }]);
   expect(filesOf(folder)).toEqual({ a: "1", "ports/80": "web" });
+});
+
+test("a folder that is nested too deeply stops --delete and a push, with its name", async () => {
+  await setKeys(cli, "nested/", { a: "1" });
+  const folder = writeFiles(temporaryFolder(), { [`${"d/".repeat(256)}f`]: "1" });
+  const pushed = await cli.call(["push", folder, "nested/", "--yes"]);
+  for (const { code, stderr } of [await pull("nested/", folder, "--delete"), pushed]) {
+    expect([code, stderr]).toEqual([3, expect.stringContaining("d/f is nested too deeply")]);
+  }
+});
+
+test.runIf(fs.existsSync("/dev/full"))("outputs on a full disk do not end a pull", async () => {
+  await setKeys(cli, "log/", { a: "1", "../skipped": "1" });
+  const folder = temporaryFolder();
+  const args = [PROGRAM, "pull", "log/", folder, "-e", cli.endpoints, "--", "sleep", "0.2"];
+  const full = fs.openSync("/dev/full", "w");
+  const { status } = spawnSync(process.execPath, args, { stdio: ["ignore", full, full] });
+  fs.closeSync(full);
+  expect([status, filesOf(folder)]).toEqual([6, { a: "1" }]);
 });
 
 test("the staging folder of a killed pull is removed", async () => {

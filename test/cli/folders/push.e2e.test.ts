@@ -76,7 +76,9 @@ test("--delete spares reserved and excluded names, locks, and the key of a folde
 
 test("a file whose key belongs to a lock is skipped and named", async () => {
   const lock = await putLock(cli, "held/", 0xabd);
-  const { code, stdout } = await push(folderOf({ a: "1", [lock]: "file" }), "held/");
+  const folder = folderOf({ a: "1", [lock]: "file" });
+  expect((await push(folder, "held/", "--dry-run")).code).toBe(6);
+  const { code, stdout } = await push(folder, "held/");
   expect([code, await keysOf(cli, "held/")]).toEqual([6, { a: "1", [lock]: "me" }]);
   expect(stdout).toContain(`{"key":"held/${lock}","action":"skip","reason":"lock"}`);
 });
