@@ -159,7 +159,8 @@ export class KvService {
   readonly #caughtUpCallbacks: (() => void)[] = [];
 
   constructor(given: KvServiceDeps) {
-    const timeouts = (this.timeouts = timeoutsFor(given.limits.electionMs));
+    const timeouts = timeoutsFor(given.limits.electionMs);
+    this.timeouts = timeouts;
     this.traffic = new Traffic(given.clock);
     const deps = { ...given, timeouts, traffic: this.traffic };
     const { node, store, leaders, clock, limits, capacity, audit } = deps;

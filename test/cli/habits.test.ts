@@ -114,7 +114,7 @@ test.each([
   ["EXPIRE a 5", "'EXPIRE'; use quorate put <key> <value> --ttl <time>"],
   ["unlock a", "'unlock'; a lock is released when its program exits"],
   ["explain", "'explain'; see --help"],
-  ["lpush a", "'lpush'; see --help"],
+  ["lpush a", "'lpush'; Quorate has no lists"],
   ["block", "(Did you mean lock?)"],
 ])("the unknown command %s gets a suggestion only if one is relevant", async (line, expected) => {
   expect(await call(line)).toMatchObject({ code: 2, stderr: expect.stringContaining(expected) });
