@@ -4,7 +4,7 @@
  * Uses undici directly, because `fetch` hides that distinction and would normalize the key `..` out
  * of the path. Connections are pooled, and idle ones do not keep the process alive.
  */
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { scheduler } from "node:timers/promises";
 import type { Dispatcher } from "undici";
 import type { Endpoint } from "./endpoint.ts";
 import { badResponseError, parseError, QuorateError } from "./error.ts";
@@ -76,7 +76,8 @@ export class HttpClient {
       const response = await this.#agent.request(options);
       const body = await response.body.text();
       // undici frees the connection in the next turn. An earlier request would open a second one.
-      await nextTurn();
+      // Unlike `setImmediate`, this is not replaced by a test's fake timers.
+      await scheduler.yield();
       return { status: checkedStatus(response, body), body };
     } catch (error) {
       throw asQuorateError(endpoint, error, signal);
