@@ -67,7 +67,8 @@ const MERGE: ScalarTag = {
       const merged: Record<string, unknown> = Object.assign({}, ...sources.toReversed());
       const [start = 0, end = 0] = key.range ?? [];
       for (const [name, earlier] of Object.entries(map)) {
-        if (!Object.hasOwn(merged, name) || merged[name] === earlier) continue;
+        if (!Object.hasOwn(merged, name)) continue;
+        if (JSON.stringify(merged[name]) === JSON.stringify(earlier)) continue;
         context?.doc.warnings.push(new YAMLWarning([start, end], REPLACED_BY_MERGE, name));
       }
       Object.assign(map, merged);
@@ -123,7 +124,8 @@ export function syntaxMistake(document: Document): YamlMistake | null {
 /** An open bracket or quote takes in the following lines, so the parser fails far below it. */
 function unclosedOpener({ srcToken: token, range }: Node, errorOffset: number): string | null {
   if (token?.type === "flow-collection") {
-    return /^[\]}]$/.test(token.end[0]?.source ?? "") ? null : token.start.source;
+    const opener = token.start.source;
+    return token.end[0]?.source === (opener === "[" ? "]" : "}") ? null : opener;
   }
   const isQuoted = token?.type === "single-quoted-scalar" || token?.type === "double-quoted-scalar";
   return isQuoted && token.source.includes("\n") && range?.[1] === errorOffset ? "quote" : null;

@@ -1,7 +1,18 @@
 /** Finds the first error in YAML. The console loads this module with its editor. */
-import { type Document, isAlias, isCollection, isMap, isScalar, visit } from "yaml";
+import {
+  type Document,
+  isAlias,
+  isCollection,
+  isMap,
+  isScalar,
+  type Scalar,
+  Schema,
+  visit,
+} from "yaml";
 import { lineAt } from "../../lib/text.ts";
 import { syntaxMistake, yamlDocuments, type YamlMistake } from "../../lib/yaml.ts";
+
+const { tags: CORE_TAGS } = new Schema({ schema: "core" });
 
 /**
  * Returns null if all documents of the text are valid. Unknown tags are allowed. An empty file and
@@ -44,11 +55,21 @@ function badNameIn(document: Document): YamlMistake | null {
       if (!isMap(node)) return;
       const keys = new Set<unknown>();
       for (const key of node.items.map((item) => item.key).filter(isScalar)) {
-        if (keys.has(key.value))
+        const value = typedValue(key);
+        if (keys.has(value))
           mistake ??= { offset: key.range?.[0] ?? 0, why: "this key is a duplicate" };
-        keys.add(key.value);
+        keys.add(value);
       }
     },
   });
   return mistake;
+}
+
+/** The reader keeps scalars as text, but `200` is not the key `"200"`, and `True` is `true`. */
+function typedValue({ value, type, tag }: Scalar): unknown {
+  if (typeof value !== "string" || type !== "PLAIN" || tag !== undefined) return value;
+  const found = CORE_TAGS.find(({ test }) => test?.test(value));
+  if (found === undefined || found.collection !== undefined) return value;
+  const typed = found.resolve(value, () => {}, { intAsBigInt: true });
+  return isScalar(typed) ? typed.value : typed;
 }

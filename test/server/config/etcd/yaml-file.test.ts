@@ -62,6 +62,11 @@ test.each(["name: a\n<<: {name: b}\n", "<<: {name: a}\n<<: {name: b}\n"])(
   },
 );
 
+test("a merge that repeats an earlier list causes no warning", () => {
+  const text = "cipher-suites: [x, y]\n<<: {cipher-suites: [x, y]}\n";
+  expect(parseConfigFile(text, "etcd.yml").warnings).toEqual([]);
+});
+
 test.each([
   ["name: 'a\ndata-dir: b\nmax-wals: 5\n", 1],
   ["name: 'a\nmax-wals: 5\ndata-dir: 'b'\n", 1],
