@@ -34,6 +34,8 @@ describe.skipIf(browserPath === null)("the editor", () => {
       for (const [name, present, [text, message]] of [
         ["new.json", null, BAD_JSON],
         ["upper.JSON", "{}", BAD_JSON],
+        ["empty.json", "", BAD_JSON],
+        ["blank.json", " \n", BAD_JSON],
         ["object", '\ufeff{"a":1}', BAD_JSON],
         ["new.yml", null, BAD_YAML],
         ["mapping", "# settings\na: 1\n", BAD_YAML],
@@ -97,7 +99,7 @@ describe.skipIf(browserPath === null)("the editor", () => {
     ]) {
       await edit(key, value);
       await ui.type(value.replace("1", "2"));
-      await ui.shows(/Invalid .* in line \d.* you can save/, ".warning");
+      await ui.shows(/Invalid .* in line \d.* may be others.* you can save/, ".warning");
       await capture(ui, "warning");
       await ui.save();
       expect((await read(key)).value).toBe(value.replace("1", "2"));
@@ -121,7 +123,19 @@ describe.skipIf(browserPath === null)("the editor", () => {
       await field("replace").pressSequentially(to);
       await ui.click("replace all");
     };
+    const press = async (...keys) => {
+      for (const key of keys) await keyboard.press(key);
+    };
+    const replaceTwoLines = async () => {
+      await press("Shift+ArrowDown", "Shift+End", "ControlOrMeta+f");
+      await field("replace").pressSequentially("Z");
+      await ui.click("replace all");
+    };
+    const cutAndPaste = () => press("ControlOrMeta+a", "ControlOrMeta+x", "ControlOrMeta+v", "z");
     const cases = [
+      ["a\nb\nx\na\nb\nab\n", replaceTwoLines, "Z\nx\nZ\nab\n"],
+      ["a\r\nb\nc\r\nd\n", cutAndPaste, "a\r\nb\nc\r\nd\nz"],
+      ["{}", () => press("ArrowRight", "Enter"), "{\n  \n}"],
       ["/d\r\nb\n/d\r\n", () => replaceAll("/d", "C:\\temp"), "C:\\temp\r\nb\nC:\\temp\r\n"],
       ["2 m²", () => replaceAll("2", "3"), "3 m²"],
       ["a,b\r\n", () => replaceAll("(a),", "$1\\n", true), "a\r\nb\r\n"],
@@ -135,6 +149,13 @@ describe.skipIf(browserPath === null)("the editor", () => {
       expect((await read(`key${at}`)).value).toBe(saved);
     }
     expect(ui.errors).toEqual([]);
+  });
+
+  test("does not mark the spaces of ordinary text", async () => {
+    const { ui, edit } = await open();
+    const text = "1\u3000東京 prix\u00a0: 5\u202f€";
+    await edit("key", text);
+    expect(await ui.page.locator(".cm-line").textContent()).toBe(text);
   });
 
   test("saves with Ctrl+S in any keyboard layout", async () => {

@@ -26,7 +26,7 @@ export function normalizeLineEndings(text) {
   return text.replace(/\r\n?/g, "\n");
 }
 
-/** `all` has the ending of each line. `usual` is that of a new line. */
+/** `all` has the ending of each line. `usual` is for a break in the last line, which has none. */
 export function lineEndingsOf(text) {
   return { all: text.match(/\r\n?|\n/g) ?? [], usual: /\r?\n/.exec(text)?.[0] ?? "\n" };
 }
@@ -48,7 +48,8 @@ function countLineFeeds(text) {
 }
 
 /** Narrows an edit to the line feeds between its first and its last difference. */
-function changedLineFeeds({ line, removed, inserted }) {
+function changedLineFeeds({ line, removed, inserted, own }) {
+  if (own) return { start: line, end: line + countLineFeeds(removed), added: own.length, own };
   const shared = Math.min(removed.length, inserted.length);
   let head = 0;
   while (head < shared && removed[head] === inserted[head]) head += 1;
@@ -61,18 +62,24 @@ function changedLineFeeds({ line, removed, inserted }) {
 
 /**
  * The line endings after the edits `{ line, removed, inserted }` of a normalized text, which are in
- * order. New lines reuse the endings that the edits remove, so a line that is moved keeps its own.
+ * order. An edit may bring its `own` endings. Other new lines reuse those that the edits remove, so
+ * a line that is moved keeps its ending, or else take that of the line which they break.
  */
 export function endingsAfter(endings, edits) {
   const { all, usual } = endings;
   const spans = edits.map(changedLineFeeds).filter(({ start, end, added }) => end + added > start);
   if (spans.length === 0) return endings;
   const spare = spans.flatMap(({ start, end }) => all.slice(start, end)).reverse();
-  const parts = spans.flatMap(({ start, added }, at) => [
+  const parts = spans.flatMap(({ start, end, added, own }, at) => [
     all.slice(spans[at - 1]?.end ?? 0, start),
-    Array.from({ length: added }, () => spare.pop() ?? usual),
+    own ?? Array.from({ length: added }, () => spare.pop() ?? all[end] ?? usual),
   ]);
-  return { all: [...parts, all.slice(spans.at(-1).end)].flat(), usual };
+  return { ...endings, all: [...parts, all.slice(spans.at(-1).end)].flat() };
+}
+
+/** The endings of the lines that an edit removes. */
+export function removedEndings({ all }, { line, removed }) {
+  return all.slice(line, line + countLineFeeds(removed));
 }
 
 /** Applies one edit of a textarea, which reports only its whole text, normalized. */
@@ -83,7 +90,7 @@ export function applyEdit(original, edited) {
 
 /**
  * Gives a text the layout of `formatted`, which has the same characters apart from white space. The
- * text's start and end stay, and so does the ending of each line that remains.
+ * blank lines around it stay, and so does the ending of each line that remains.
  */
 export function withLayout(text, formatted) {
   const endOfEachLine = (normalized) => {
@@ -95,5 +102,6 @@ export function withLayout(text, formatted) {
   const endingAt = new Map(all.map((ending, at) => [places[at], ending]).reverse());
   const kept = endOfEachLine(formatted).map((place) => endingAt.get(place) ?? usual);
   const inner = withLineEndings(formatted, { all: kept.slice(0, -1) });
-  return text.slice(0, text.search(/\S/)) + inner + text.slice(text.trimEnd().length);
+  const [start] = /^(?:\s*[\r\n\ufeff])?/.exec(text);
+  return start + inner + text.slice(text.trimEnd().length);
 }

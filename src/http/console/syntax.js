@@ -35,7 +35,10 @@ export function useSyntax(draft, item, isReadable) {
   const stored = item?.value ?? null;
   const isTolerated = useLazy(() => {
     if (stored === null || syntax !== expected || (syntax === "yaml" && !codeEditor)) return false;
-    return syntaxError(editorContent(stored), { syntax, needsCollection: false }) !== null;
+    const content = editorContent(stored);
+    // A blank value is a placeholder, not a file in another dialect.
+    if (content.text.trim() === "") return false;
+    return syntaxError(content, { syntax, needsCollection: false }) !== null;
   }, [stored, syntax, expected, codeEditor]);
   useEffect(() => {
     if (text === "" || (syntax === "yaml" && text.length > YAML_CHARS_MAX)) return undefined;
@@ -58,7 +61,8 @@ function useLazy(compute, inputs) {
 }
 
 function warningOf(problem) {
-  return `${toSentence(problem)} The stored value is invalid too, so you can save.`;
+  const limit = "The check stops at this error, so there may be others.";
+  return `${toSentence(problem)} ${limit} The stored value is invalid too, so you can save.`;
 }
 
 /** Returns `json`, `yaml` or null, by the extension of a key or a file. */
