@@ -1,5 +1,4 @@
 /** Formats the output of commands: by default, text at a terminal and JSON in a pipe. */
-import { escapeInvisible } from "../lib/invisible.ts";
 import { oneLine } from "../lib/text.ts";
 import { Buffer, isUtf8 } from "node:buffer";
 import { styleText } from "node:util";
@@ -87,7 +86,7 @@ export class Output {
 
   /** Prints a value alone: as text at a terminal, and byte for byte in a pipe. */
   value(bytes: Uint8Array): void {
-    this.#stream.write(this.isTerminal ? escapeInvisible(displayValue(bytes)) : bytes);
+    this.#stream.write(this.isTerminal ? escapeForTerminal(displayValue(bytes)) : bytes);
   }
 
   /** Prints a table, or one line for each row. */
@@ -133,7 +132,7 @@ export class Output {
     const names = [...new Set(rows.flatMap((row) => Object.keys(row)))];
     const cells = [
       names.map((name) => name.toUpperCase()),
-      ...rows.map((row) => names.map((name) => oneLine(escapeInvisible(String(row[name] ?? "-"))))),
+      ...rows.map((row) => names.map((name) => oneLine(String(row[name] ?? "-")))),
     ];
     const widths = names.map((_, at) => Math.max(...cells.map((line) => line[at]?.length ?? 0)));
     for (const [at, line] of cells.entries()) {

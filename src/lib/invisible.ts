@@ -1,6 +1,6 @@
 /**
- * The rule for characters that a screen does not show, or shows like others. The console shares
- * this file with the command line.
+ * The rule of diffs for characters that a screen does not show, or shows like others. The console
+ * shares this file with the command line.
  */
 import { escapeCharacter } from "./text.ts";
 
@@ -9,19 +9,19 @@ const HIDDEN = String.raw`[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}\u2800]`;
 
 /** The places where a hidden character is a part of ordinary text. */
 const ORDINARY = [
-  String.raw`[ \t\n]`,
+  // The wide space of Chinese and Japanese can follow any character.
+  String.raw`[ \t\n\u3000]`,
   // Joiners shape the letters of scripts without case, such as Persian and Hindi, and join emoji.
   String.raw`(?<=[\p{Lo}\p{M}\p{Extended_Pictographic}\p{Emoji_Modifier}])[\u200c\u200d]`,
   String.raw`(?<=[\p{Lo}\p{Extended_Pictographic}])\p{Variation_Selector}|\ufe0f\u20e3`,
   // Tags spell the region of a flag.
   String.raw`(?<=\u{1f3f4}[\u{e0030}-\u{e007a}]{0,6})[\u{e0030}-\u{e007a}]{0,6}\u{e007f}`,
   // These scripts have their own space between words.
-  String.raw`(?<=[\p{scx=Han}\p{scx=Hiragana}\p{scx=Katakana}])\u3000`,
   String.raw`(?<=[\p{sc=Thai}\p{sc=Lao}\p{sc=Khmer}\p{sc=Myanmar}])\u200b(?=\p{Lo})`,
 ];
 
 /** The source of a regular expression with the flag `u`, which matches one character. */
-export const INVISIBLE = `(?=${HIDDEN})(?!${ORDINARY.join("|")})[^]`;
+const INVISIBLE = `(?=${HIDDEN})(?!${ORDINARY.join("|")})[^]`;
 
 /** Compiled at the first use, as that would slow the start of every command. */
 let patterns: { readonly hidden: RegExp; readonly invisible: RegExp } | undefined;
@@ -58,12 +58,16 @@ export function escapeBeside(
   const byLook = Map.groupBy(new Set(others), lookOf);
   return (line) => {
     const twin = byLook.get(lookOf(line))?.find((other) => other !== line);
-    return escapeInvisible(twin === undefined ? line : spelledOut(line, twin), notation);
+    if (twin === undefined) return escapeInvisible(line, notation);
+    const shown = escapeInvisible(spelledOut(line, twin), notation);
+    if (shown !== escapeInvisible(spelledOut(twin, line), notation)) return shown;
+    // One line has the text of an escape where the other has the character.
+    return escapeInvisible(spelledOut(line, twin, { hasFalseEscape: true }), notation);
   };
 }
 
 /** Escapes whatever can be mistaken between the first and the last difference from `twin`. */
-function spelledOut(line: string, twin: string): string {
+function spelledOut(line: string, twin: string, { hasFalseEscape = false } = {}): string {
   const [own, other] = [Array.from(line), Array.from(twin)];
   const shared = Math.min(own.length, other.length);
   let head = 0;
@@ -76,7 +80,7 @@ function spelledOut(line: string, twin: string): string {
   const isUnclear = (character: string, at: number): boolean => {
     if (character === " ") return at > lastInk || own[at + 1] === "\t";
     if (character === "\t") return at > lastInk || !differsOnlyInTabs;
-    if (/[!-~]/.test(character)) return character === "\\";
+    if (/[!-~]/.test(character)) return hasFalseEscape && character === "\\";
     return !isComposed || character.search(compiled().hidden) !== -1;
   };
   const spelled = own.map((character, at) => {

@@ -43,6 +43,9 @@ test.each([
   ["db", "db\u200e\u00ad\u2060", ["db", "db\\u200e\\u00ad\\u2060"]],
   ["db", "db\u{e0041}", ["db", "db\\u{e0041}"]],
   ["a\\u200b", "a\u200b", ["a\\\\u200b", "a\\u200b"]],
+  ['x = "a\\n" + y', 'x  =  "a\\n"  +  y', ['x = "a\\n" + y', 'x  =  "a\\n"  +  y']],
+  ["a C:\\temp b", "a\tC:\\temp\tb", ["a C:\\temp b", "a\\tC:\\temp\\tb"]],
+  ["東京 1", "東京\u30001", ["東京 1", "東京\\u30001"]],
   ["a b", "a b ", ["a b", "a b\\u0020"]],
   ["    a", "\ta", ["    a", "\\ta"]],
   ["\ta", "\t\ta", ["\ta", "\t\ta"]],
@@ -58,6 +61,7 @@ test.each([
   "می\u200cخواهم",
   "क्\u200dष हिन्दी",
   "東京\u3000タワー。\u3000葛\u{e0100}",
+  "\u3000第1\u3000ＡＢ\u3000\u3000（注）\u3000東京",
   "สวัสดี\u200bครับ",
   "👩🏽\u200d💻 ❤\ufe0f\u200d🔥 1\ufe0f\u20e3",
   "🏴\u{e0067}\u{e0062}\u{e0073}\u{e0063}\u{e0074}\u{e007f}",
@@ -66,7 +70,8 @@ test.each([
   expect(printed((output) => output.value(Buffer.from(text)))).toBe(text);
 });
 
-test("a terminal shows the invisible characters of a value and a table", () => {
-  expect(printed((output) => output.value(Buffer.from("a\u00a0b\u200d")))).toBe("a\\u00a0b\\u200d");
-  expect(printed((output) => output.table([{ key: "a\u2060" }]))).toBe("KEY\na\\u2060\n");
+test("outside a diff, a terminal shows the spaces and marks of ordinary text", () => {
+  const text = "1\u3000東京 prix\u00a0: 5\u202f€ שלום\u200f!";
+  expect(printed((output) => output.value(Buffer.from(text)))).toBe(text);
+  expect(printed((output) => output.table([{ value: text }]))).toBe(`VALUE\n${text}\n`);
 });

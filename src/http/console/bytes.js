@@ -2,14 +2,12 @@
  * The console holds keys and values as byte strings, with one character per byte. They sort in the
  * same order as in the store, and are decoded only for display.
  */
-import { INVISIBLE } from "./invisible.js";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const NOT_ASCII = /[\u0080-\uffff]/;
-/** A name has no diff that could tell it from a similar one, so it escapes more than a value. */
-const AMBIGUOUS = /^[ \p{Cf}]|[ \p{Cf}]$| (?= )|(?![ \u200c\u200d])[\p{Cc}\p{Cf}\p{Z}]/u;
-const HIDDEN = new RegExp(`${AMBIGUOUS.source}|${INVISIBLE}`, "gu");
+/** Characters that a page does not show, or shows like others. Joiners are part of some scripts. */
+const HIDDEN = /^[ \p{Cf}]|[ \p{Cf}]$| (?= )|(?![ \u200c\u200d])[\p{Cc}\p{Cf}\p{Z}]/gu;
 /** Bytes per `String.fromCharCode` call, below every browser's limit on arguments. */
 const CHUNK = 8_192;
 

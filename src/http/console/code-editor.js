@@ -14,7 +14,6 @@ import {
 } from "./lib/codemirror-view.js";
 import { tags } from "./lib/lezer-highlight.js";
 import { breakLine, exactEditing, exactTextOf, replacement } from "./editor-state.js";
-import { INVISIBLE } from "./invisible.js";
 
 export { yamlProblem } from "./yaml-problem.js";
 
@@ -76,7 +75,7 @@ export function createEditor(host, { text, onInput }) {
     extensions: [
       lineNumbers(),
       highlightActiveLineGutter(),
-      highlightSpecialChars({ specialChars: new RegExp(INVISIBLE, "gu") }),
+      highlightSpecialChars(),
       exactEditing(text),
       bracketMatching(),
       syntaxHighlighting(colors),

@@ -1,7 +1,7 @@
 /** Two values side by side, with the lines that differ highlighted. */
 import { html, useEffect, useMemo, useRef } from "./html.js";
 import { hexDump, decodeUtf8 } from "./bytes.js";
-import { revealChanges, revealInvisible } from "./exact-text.js";
+import { revealChanges, revealContext } from "./exact-text.js";
 import { bytes, plural } from "./format.js";
 import { useSlice } from "./hooks.js";
 import { Pager } from "./components.js";
@@ -44,7 +44,7 @@ export function rowsOfBlock({ lines: [left, right], ...about }) {
 
 function revealBlock(block) {
   const { isChanged, lines } = block;
-  const shown = isChanged ? revealChanges(lines) : lines.map((own) => own.map(revealInvisible));
+  const shown = isChanged ? revealChanges(lines) : lines.map((own) => own.map(revealContext));
   return { ...block, lines: shown };
 }
 
@@ -71,7 +71,7 @@ export function ChangedLine({ lines, side }) {
 }
 
 function Row({ heading, lines, isChanged }) {
-  if (heading) return html`<p class="skipped">${revealInvisible(heading)}</p>`;
+  if (heading) return html`<p class="skipped">${revealContext(heading)}</p>`;
   return lines.map((line, side) => {
     if (line === undefined) return html`<pre class="wide-only"></pre>`;
     if (!isChanged) return html`<pre class=${side === 0 && "wide-only"}>${line}</pre>`;

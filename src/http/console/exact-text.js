@@ -7,8 +7,13 @@ function symbolOf(character) {
   return String.fromCharCode(0x2400 + character.charCodeAt(0));
 }
 
-/** Replaces characters that are invisible, or that reorder the text, by visible symbols. */
+/** Replaces control characters, and those that reorder the text, by visible symbols. */
 export function revealInvisible(text) {
+  return text.replace(/(?![\n\t])[\p{Cc}\u202a-\u202e\u2066-\u2069\ufeff]/gu, symbolOf);
+}
+
+/** Reveals an unchanged line of a diff, by the same rule as the changed ones. */
+export function revealContext(text) {
   return escapeInvisible(text, symbolOf);
 }
 

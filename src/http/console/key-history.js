@@ -5,7 +5,7 @@ import { readCurrentHistory, readLastRemoval } from "./changes.js";
 import { binaryNote, ChangedLine, Comparison, rowsOfBlock, SIDES } from "./comparison.js";
 import { Pager, Status, Table } from "./components.js";
 import { openDialog } from "./dialog.js";
-import { revealChanges, revealInvisible } from "./exact-text.js";
+import { revealChanges, revealContext } from "./exact-text.js";
 import { plural } from "./format.js";
 import { unlessHidden } from "./hidden-values.js";
 import { usePages, whenKeysChange } from "./hooks.js";
@@ -76,7 +76,7 @@ function summaryOf(item, previous) {
     ${notes.map((note) => html`<p>${note}</p>`)}
     ${pairs.map(({ lines, section }, at) => {
       const isNew = section !== (pairs[at - 1]?.section ?? "");
-      const title = isNew && html`<p>${revealInvisible(section) || "Top level"}</p>`;
+      const title = isNew && html`<p>${revealContext(section) || "Top level"}</p>`;
       return html`${title}<${ShortLines} lines=${shortened(lines)} />`;
     })}
     ${more > 0 && html`<p>and ${plural(more, "more line")}</p>`}

@@ -24,7 +24,7 @@ export function previewOf({ value }) {
   if (kind !== undefined) return html`<span class="badge">${revealInvisible(kind)}</span>`;
   const text = decodeUtf8(value);
   if (text === null) return `${hexOf(value.slice(0, 8))}${value.length > 8 ? " …" : ""}`;
-  return revealInvisible(excerpt(text, "", PREVIEW_CHARS).replace(/[ \t\r\n]+/g, " "));
+  return revealInvisible(excerpt(text, "", PREVIEW_CHARS).replace(/\s+/g, " "));
 }
 
 /** The views that fit a value, the best one first: `{ name, title, show }`. */

@@ -31,3 +31,8 @@ test.each([
 test("control characters are visible", () => {
   expect(revealInvisible("a\r\n\t\u001b\u202e")).toBe("a␍\n\t␛\\u202e");
 });
+
+test("outside a diff, the spaces and marks of ordinary text are not escaped", () => {
+  const text = "1\u3000東京 prix\u00a0: 5\u202f€ שלום\u200f!";
+  expect(revealInvisible(text)).toBe(text);
+});

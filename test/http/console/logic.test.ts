@@ -67,7 +67,6 @@ describe("key and value bytes", () => {
     [" a b ", "\\x20a b\\x20"],
     ["ü  b", "ü\\x20 b"],
     ["a\u00a0\u200bb", "a\\xc2\\xa0\\xe2\\x80\\x8bb"],
-    ["a\u3164b\u200dc", "a\\xe3\\x85\\xa4b\\xe2\\x80\\x8dc"],
     ["\\x41 ", "\\x5cx41\\x20"],
   ])("have ambiguous whitespace escaped reversibly: %j", (text, label) => {
     expect(keyLabel(bytesOfText(text))).toBe(label);
