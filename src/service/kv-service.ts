@@ -170,9 +170,7 @@ export class KvService {
     this.audit = audit;
     const scheduler = (this.scheduler = deps.scheduler ?? new Scheduler(clock));
     const lag = (this.lag = new LagMonitor({ ...deps, scheduler }));
-    const sliced = scheduler.clockFor("watches");
-    const watchLimits = { graceMs: timeouts.silenceMs, ...limits.watches };
-    this.watches = new WatchHub({ store, clock: sliced, lag, limits: watchLimits });
+    this.watches = this.#createWatchHub();
     leaders.update(node.status());
     this.leaderLoss = new LeaderLoss({ ...deps, scheduler, electionMs: limits.electionMs });
     const readIndexes = readIndexCalls({ ...deps, guard, callTimeoutMs }, deps.node.forwardedReads);
@@ -218,6 +216,13 @@ export class KvService {
     this.#formatUpgrade = new FormatUpgrade(deps);
     this.requestLimit =
       requestsPerSecond === null ? null : new RequestRateLimit(requestsPerSecond, clock);
+  }
+
+  #createWatchHub(): WatchHub {
+    const { store, limits } = this.#deps;
+    const clock = this.scheduler.clockFor("watches");
+    const watchLimits = { graceMs: this.timeouts.silenceMs, ...limits.watches };
+    return new WatchHub({ store, clock, lag: this.lag, limits: watchLimits });
   }
 
   /** Starts compaction, lease expiry, and the detection of leader loss and lag. */
