@@ -1,8 +1,11 @@
 /** Real proxies in front of a real node, with the examples in deploy/proxy. */
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import type { Lab } from "../service/lab.ts";
 import { isProxyMissing, startProxy } from "../support/example-proxy.ts";
+import { freePorts } from "../support/ports.ts";
 import { Site } from "./site.ts";
 
 let site: Site;
@@ -50,3 +53,30 @@ describe.each(["nginx", "haproxy"] as const)("%s", (name) => {
     await client.close();
   });
 });
+
+test.skipIf(isProxyMissing("nginx"))(
+  "nginx does not send every watch to a paused node",
+  async () => {
+    const paused = createServer(() => {}).listen((await freePorts(1))[0], "127.0.0.1");
+    await once(paused, "listening");
+    onTestFinished(() => void paused.close());
+    const pausedUrl = `http://127.0.0.1:${paused.address().port}`;
+    await using proxy = await startProxy("nginx", [nodes[0], nodes[1], pausedUrl]);
+    const ending = new AbortController();
+    onTestFinished(() => ending.abort());
+    /** Opens a watch that stays, or gives up as a client does. */
+    const opens = async (): Promise<boolean> => {
+      const attempt = new AbortController();
+      const timer = setTimeout(() => attempt.abort(), 1_000);
+      const signal = AbortSignal.any([attempt.signal, ending.signal]);
+      const response = await fetch(`${proxy.url}/v1/watch?key=a`, { signal }).catch(() => null);
+      clearTimeout(timer);
+      void response?.text().catch(() => null);
+      return response?.ok === true;
+    };
+    // The open watches leave the paused node with the fewest connections.
+    let opened = 0;
+    for (let attempt = 0; attempt < 30 && opened < 5; attempt++) opened += Number(await opens());
+    expect(opened).toBe(5);
+  },
+);
