@@ -79,7 +79,9 @@ class Acquisition {
     } catch (error) {
       if (!this.#mayHaveKey) throw error;
       // A leftover key would block other clients. If the delete fails, the key expires by its TTL.
-      const deleted = this.#deleteKey({ timeoutMs: RELEASE_TIMEOUT_MS });
+      const deleted = evenIfClosed(this.#caller, (caller) =>
+        this.#deleteKey(caller, { timeoutMs: RELEASE_TIMEOUT_MS }),
+      ).catch(asQuorateError);
       if (error instanceof QuorateError && error.code === "LOCK_HELD") await deleted;
       throw error;
     }
@@ -139,25 +141,26 @@ class Acquisition {
    * `cause` if the delete fails.
    */
   async #replaceOwner(cause: QuorateError): Promise<void> {
-    const failure = await this.#deleteKey({ signal: this.#options.signal });
-    if (failure !== null && isTransient(failure)) throw cause;
+    const { signal } = this.#options;
+    const failure = await this.#deleteKey(this.#caller, { signal }).catch(asQuorateError);
+    if (failure?.code === "CLOSED") throw failure;
+    if (failure !== undefined && isTransient(failure)) throw cause;
     this.#owner = uniqueOwner(this.#options.owner);
     this.#mayHaveKey = false;
     this.#inDoubtError = null;
   }
 
-  /** Deletes the queue key, and returns any error. Uses a txn, as the key may not fit in a URL. */
-  async #deleteKey(options: CallOptions): Promise<QuorateError | null> {
+  /** Deletes the queue key. Uses a txn, as the key may not fit in a URL. */
+  async #deleteKey(caller: Caller, options: CallOptions): Promise<undefined> {
     const key = `${lockQueuePrefix(this.#options.name)}${encodeURIComponent(this.#owner)}`;
-    try {
-      const txn = { success: [{ delete: { key } }] };
-      await evenIfClosed(this.#caller, (caller) => runTxn(caller, txn, options));
-      return null;
-    } catch (error) {
-      if (error instanceof QuorateError) return error;
-      throw error;
-    }
+    await runTxn(caller, { success: [{ delete: { key } }] }, options);
   }
+}
+
+/** Returns a QuorateError, and rethrows any other error. */
+function asQuorateError(error: unknown): QuorateError {
+  if (error instanceof QuorateError) return error;
+  throw error;
 }
 
 function uniqueOwner(owner: string | undefined): string {

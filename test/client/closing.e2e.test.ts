@@ -1,7 +1,16 @@
 /** What happens to locks when a client is closed, and the shutdown that docs/CLIENT.md shows. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from "vitest";
+import {
+  afterAll,
+  afterEach,
+  beforeAll,
+  beforeEach,
+  expect,
+  onTestFinished,
+  test,
+  vi,
+} from "vitest";
 import { until } from "../support/until.ts";
 import { ExampleProcess } from "./example-process.ts";
 import { behindProxy, clientOf, clusterAndClient, failureOf } from "./fixtures.ts";
@@ -58,6 +67,20 @@ test("a lock is given up if its client is closed before the grant arrives", asyn
   expect(await waiting).toMatchObject({ code: "CLOSED" });
   await until("the lock is free", async () => (await keysOf("granted")) === 0);
 });
+
+test("close ends a wait that is retrying during an outage", async () => {
+  const outage = await clusterAndClient({ size: 1 });
+  onTestFinished(() => outage.end());
+  await outage.client.lock("busy", LASTING);
+  const client = clientOf({ endpoints: outage.client.endpoints });
+  const waiting = failureOf(client.lock("busy", { waitMs: Infinity }));
+  const queued = () => outage.client.count({ prefix: "locks/busy/" });
+  await until("the waiter is queued", async () => (await queued()) === 2);
+  await outage.cluster.members[0].kill();
+  await failureOf(client.get("key"));
+  await client.close();
+  expect(await waiting).toMatchObject({ code: "CLOSED" });
+}, 30_000);
 
 test("the manual's program ends on SIGTERM as a waiter and as the holder", async () => {
   const guide = readFileSync(new URL("../../docs/CLIENT.md", import.meta.url), "utf8");
