@@ -9,8 +9,8 @@ export const STALE_AFTER_MS = 30_000;
 export const CONFIRM_INTERVAL_MS = 10_000;
 /** How late a stream's own confirmation may be, before a read replaces it. */
 export const CONFIRM_GRACE_MS = 5_000;
-/** A stream is replaced if its confirmations keep arriving at this age. */
-export const CONFIRM_AGE_MAX_MS = 15_000;
+/** A read also replaces a stream's confirmation at this age, however late that has arrived. */
+export const CONFIRM_AGE_MAX_MS = 20_000;
 /** Leaves time to try another node before a value becomes stale. */
 export const READ_TIMEOUT_MAX_MS = 8_000;
 /** How long a stream may take to reach a revision. */

@@ -47,8 +47,7 @@ export class Freshness implements Subscriber {
   #streamOrigin = NEVER;
   /** After this time, the stream's own confirmation is overdue. */
   #streamDueAt = NEVER;
-  /** Since when the stream's confirmations have been old on arrival, or null. */
-  #oldSince: number | null = null;
+  #dueTimer: NodeJS.Timeout | undefined;
   /** When the stream last received data, by `performance.now()`. */
   #activeAt = 0;
   #reconnectTimer: NodeJS.Timeout | undefined;
@@ -85,8 +84,7 @@ export class Freshness implements Subscriber {
     const isFirst = this.#stream === null;
     this.#stream = stream;
     this.#streamOrigin = stream.sentAt;
-    this.#streamDueAt = now() + CONFIRM_GRACE_MS;
-    this.#oldSince = null;
+    this.#expectConfirmationBy(now() + CONFIRM_GRACE_MS);
     this.#cancelReconnect();
     this.onData();
     if (!isFirst) return;
@@ -101,6 +99,7 @@ export class Freshness implements Subscriber {
   onDisconnect(): void {
     this.#restart(NEVER);
     this.#stream = null;
+    clearTimeout(this.#dueTimer);
     this.#probe.unsubscribe(this);
   }
 
@@ -132,7 +131,8 @@ export class Freshness implements Subscriber {
     this.#pending = [...useful, read];
     this.#confirmReported();
     if (this.#pending.length === 0 || this.#reconnectTimer !== undefined) return;
-    this.#reconnectAfter(this.isStale ? STALE_CATCH_UP_MS : CATCH_UP_MS);
+    // A stream whose own confirmation is overdue has had its time.
+    this.#reconnectAfter(this.isStale || this.isSelfConfirming ? STALE_CATCH_UP_MS : CATCH_UP_MS);
   }
 
   #restart(confirmedAt: number): void {
@@ -151,12 +151,17 @@ export class Freshness implements Subscriber {
     this.#streamOrigin = Math.min(this.#streamOrigin, arrivedAt - confirmedMs);
     const sentAt = this.#streamOrigin + confirmedMs;
     this.#confirmedAt = Math.max(this.#confirmedAt, sentAt);
-    this.#streamDueAt = arrivedAt + CONFIRM_INTERVAL_MS + CONFIRM_GRACE_MS;
-    this.#oldSince = arrivedAt - sentAt > CONFIRM_AGE_MAX_MS ? (this.#oldSince ?? arrivedAt) : null;
-    // Unlike a pause, a slower clock of the node lasts. A new stream counts from a new origin.
-    if (this.#oldSince !== null && arrivedAt - this.#oldSince > STALE_AFTER_MS) {
-      this.#stream?.connection.abort();
-    }
+    // It is old if the stream was slow to open, or if its node's clock is slower.
+    const lateAt = arrivedAt + CONFIRM_INTERVAL_MS + CONFIRM_GRACE_MS;
+    this.#expectConfirmationBy(Math.min(lateAt, sentAt + CONFIRM_AGE_MAX_MS));
+  }
+
+  /** Waiting for the next regular read would leave no time to replace the stream. */
+  #expectConfirmationBy(dueAt: number): void {
+    this.#streamDueAt = dueAt;
+    clearTimeout(this.#dueTimer);
+    if (!this.isSelfConfirming) return;
+    this.#dueTimer = setTimeout(() => this.#probe.onOverdue(), Math.max(0, dueAt - now()));
   }
 
   #confirmReported(): void {
@@ -166,7 +171,7 @@ export class Freshness implements Subscriber {
     this.#pending = this.#pending.slice(this.#pending.indexOf(reached) + 1);
     this.#reported = -1;
     this.#cancelReconnect();
-    // The stream's node cannot read, so move to the one that could.
+    // The stream cannot confirm itself, so replace it by one to the node that could read.
     if (this.isSelfConfirming && this.needsRead()) this.#stream?.connection.abort();
   }
 

@@ -42,7 +42,7 @@ export const CONFIRM_HEADER = "quorate-confirm";
  * One round in so many always reads, and closes its connection. Only a new connection shows that a
  * load balancer now leads to another cluster.
  */
-const ROUNDS_PER_CHECK = 30;
+const ROUNDS_PER_CHECK = 6;
 
 const probes = new WeakMap<Caller, RevisionProbe>();
 
@@ -56,6 +56,8 @@ export class RevisionProbe {
   /** Aborting it ends the wait for the next round. */
   #round = new AbortController();
   #rounds = 0;
+  /** Whether a subscriber needed the read of the latest round. */
+  #isNeeded = false;
 
   static of(caller: Caller): RevisionProbe {
     const probe = probes.get(caller) ?? new RevisionProbe(caller);
@@ -88,6 +90,11 @@ export class RevisionProbe {
     this.#round.abort();
   }
 
+  /** Only the first overdue stream hurries a round, so that further ones add no reads. */
+  onOverdue(): void {
+    if (!this.#isNeeded) this.hurry();
+  }
+
   async #keepReading(signal: AbortSignal): Promise<never> {
     let nextRound = this.#startRound(signal);
     for (;;) {
@@ -95,9 +102,8 @@ export class RevisionProbe {
       signal.throwIfAborted();
       nextRound = this.#startRound(signal);
       this.#rounds += 1;
-      if (this.#isCheck || [...this.#subscribers].some((each) => each.needsRead())) {
-        await this.#readWithRetries(signal);
-      }
+      this.#isNeeded = [...this.#subscribers].some((each) => each.needsRead());
+      if (this.#isCheck || this.#isNeeded) await this.#readWithRetries(signal);
     }
   }
 

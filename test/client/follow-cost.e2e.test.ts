@@ -82,9 +82,10 @@ test("an idle followed value holds one connection, and adds no audit line", asyn
   ]);
   const oneInTenSeconds = expect.toSatisfy((count) => count >= 5 && count <= 7);
   const reads = { opened: oneInTenSeconds, requests: oneInTenSeconds };
+  const oneInAMinute = expect.toSatisfy((count) => count <= 1);
   expect(costs).toEqual([
     { usuallyOpen: 1, ...reads, auditLines: 0, stale: 0 },
     { usuallyOpen: 50, ...reads, auditLines: 0, stale: 0 },
-    { usuallyOpen: 1, opened: 0, requests: 0, auditLines: 0, stale: 0 },
+    { usuallyOpen: 1, opened: oneInAMinute, requests: oneInAMinute, auditLines: 0, stale: 0 },
   ]);
 });

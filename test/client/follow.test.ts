@@ -261,7 +261,7 @@ describe.each(SETUPS)("isStale %s", (_, setup) => {
       expect(all.filter(({ isStale }) => isStale)).toHaveLength(0);
     }
     expect(cluster.streams).toHaveLength(50);
-    expect(cluster.onRead.mock.calls.length).toBeLessThanOrEqual(isSelfConfirming ? 1 : 20);
+    expect(cluster.onRead.mock.calls.length).toBeLessThanOrEqual(isSelfConfirming ? 4 : 20);
   });
 
   test.each([0, 5])("another cluster with %i changes confirms nothing", async (changes) => {
@@ -269,7 +269,7 @@ describe.each(SETUPS)("isStale %s", (_, setup) => {
     const other = clusterWith({ ...setup, id: "b" });
     for (let count = 0; count < changes; count++) other.write({ k: "new" });
     cluster.successor = other;
-    await pass(isSelfConfirming ? 301_000 : 11_000);
+    await pass(isSelfConfirming ? 61_000 : 11_000);
     expect([followed.value, followed.isStale]).toEqual([changes > 0 ? "new" : null, false]);
   });
 
@@ -328,10 +328,12 @@ describe("a stream that confirms itself", () => {
       await pass(1_000);
       expect(followed.isStale).toBe(false);
     }
-    expect(cluster.onRead.mock.calls.length).toBeLessThanOrEqual(3);
+    // Once a minute, a read checks the cluster's id.
+    expect(cluster.onRead.mock.calls.length).toBeLessThanOrEqual(25);
+    expect(cluster.streams.length).toBeLessThanOrEqual(6);
   });
 
-  test("that was slow to open causes no further connections", async () => {
+  test("that was slow to open is not replaced", async () => {
     const { cluster, followed } = await start();
     const open = cluster.open.bind(cluster);
     cluster.open = (...request) =>
@@ -339,7 +341,56 @@ describe("a stream that confirms itself", () => {
     cluster.streams[0].chunks.end();
     await pass(120_000);
     expect([followed.isStale, cluster.streams.length]).toEqual([false, 2]);
-    expect(cluster.onRead).not.toHaveBeenCalled();
+    expect(cluster.onRead.mock.calls.length).toBeLessThanOrEqual(2);
+  });
+
+  test("that took 40 s to open is fresh at once, and stays so", async () => {
+    const { cluster, followed } = await start();
+    const open = cluster.open.bind(cluster);
+    vi.spyOn(cluster, "open").mockImplementationOnce((...request) =>
+      timers.setTimeout(40_000, null, request[1]).then(() => open(...request)),
+    );
+    cluster.streams[0].chunks.end();
+    await pass(41_000);
+    for (let second = 0; second < 100; second++) {
+      expect(followed.isStale, `after ${second} s`).toBe(false);
+      await pass(1_000);
+    }
+    expect(cluster.streams).toHaveLength(3);
+  });
+
+  test.each([0, 60, 120, 180])("is replaced in time if it falls silent at %i s", async (at) => {
+    const { cluster, followed } = await start();
+    await pass(at * 1_000);
+    const [silent] = cluster.streams;
+    silent.stuckAt = cluster.revision;
+    clearInterval(silent.timer);
+    // The first read goes to the silent node too.
+    cluster.onRead.mockImplementationOnce(async () => {
+      await timers.setTimeout(5_000, null, { signal: new AbortController().signal });
+      throw failure("NO_ANSWER", 0);
+    });
+    cluster.endpoints = ["https://silent", "https://healthy"];
+    cluster.write({ k: "new" });
+    await pass(22_000);
+    expect([followed.value, followed.isStale]).toEqual(["new", false]);
+  });
+
+  test("shares the read with all others that fall silent, and none turns stale", async () => {
+    const { cluster, followed } = await start();
+    const all = [followed];
+    while (all.length < 40) {
+      await pass(250);
+      all.push((await track(followKey(cluster, "k"))).followed);
+    }
+    for (const silent of cluster.streams) clearInterval(silent.timer);
+    cluster.onRead.mockClear();
+    for (let second = 0; second < 40; second++) {
+      await pass(1_000);
+      expect(all.filter(({ isStale }) => isStale)).toHaveLength(0);
+    }
+    expect(cluster.streams).toHaveLength(80);
+    expect(cluster.onRead.mock.calls.length).toBeLessThanOrEqual(4);
   });
 
   test("needs no read after a reconnection, and few without a quorum", async () => {
@@ -357,9 +408,9 @@ test("with TLS and an earlier release, the reads rarely close their connection",
   const cluster = clusterWith({ ...WITH_TLS, isOld: true });
   await track(followKey(cluster, "k"));
   cluster.onRead.mockClear();
-  await pass(295_000);
+  await pass(55_000);
   const closes = cluster.onRead.mock.calls.map(([, call]) => call.closesConnection);
-  expect(closes).toEqual(Array(29).fill(false));
+  expect(closes).toEqual(Array(5).fill(false));
   await pass(10_000);
   expect(cluster.onRead.mock.lastCall[1].closesConnection).toBe(true);
 });

@@ -20,15 +20,13 @@ test("a value stays current although a read takes all of its time", () => {
   expect(ageMs).toBeLessThanOrEqual(STALE_AFTER_MS);
 });
 
-test("a node's confirmations are not overdue, and a read replaces a missing one in time", () => {
-  const dueMs = client.CONFIRM_INTERVAL_MS + client.CONFIRM_GRACE_MS;
-  expect(server.CONFIRM_INTERVAL_MS + watchLimits.tickMs).toBeLessThan(dueMs);
-  const ageMs = server.CONFIRM_SHARE_MS + dueMs + client.CONFIRM_INTERVAL_MS;
-  expect(ageMs).toBeLessThan(client.STALE_AFTER_MS);
+test("a node's confirmations are not overdue", () => {
+  const nextMs = server.CONFIRM_INTERVAL_MS + watchLimits.tickMs;
+  expect(nextMs).toBeLessThan(client.CONFIRM_INTERVAL_MS + client.CONFIRM_GRACE_MS);
+  expect(server.CONFIRM_SHARE_MS + nextMs).toBeLessThan(client.CONFIRM_AGE_MAX_MS);
 });
 
-test("a stream is replaced before its old confirmations make the value stale", () => {
-  expect(server.CONFIRM_SHARE_MS + watchLimits.tickMs).toBeLessThan(client.CONFIRM_AGE_MAX_MS);
-  const ageMs = client.CONFIRM_AGE_MAX_MS + server.CONFIRM_INTERVAL_MS + watchLimits.tickMs;
-  expect(ageMs).toBeLessThan(client.STALE_AFTER_MS);
+test("a stream that does not confirm is replaced in time, although one read times out", () => {
+  const { CONFIRM_AGE_MAX_MS, READ_TIMEOUT_MAX_MS, ACTIVE_MS, STALE_AFTER_MS } = client;
+  expect(CONFIRM_AGE_MAX_MS + READ_TIMEOUT_MAX_MS + ACTIVE_MS).toBeLessThan(STALE_AFTER_MS);
 });

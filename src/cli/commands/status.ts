@@ -56,7 +56,7 @@ async function requireOneCluster(caller: Caller, endpoints: readonly string[]): 
   throw new CommandError(
     `the endpoints belong to different clusters, which share no keys or locks: ` +
       `${groups.join(" and ")}. A node that first starts without --initial-cluster or --join ` +
-      "founds its own cluster. List only the endpoints of one cluster",
+      "founds its own cluster, and so does a restore. List only the endpoints of one cluster",
     EXIT.failed,
   );
 }
