@@ -347,9 +347,10 @@ describe("a stream that confirms itself", () => {
   test("that took 40 s to open is fresh at once, and stays so", async () => {
     const { cluster, followed } = await start();
     const open = cluster.open.bind(cluster);
-    vi.spyOn(cluster, "open").mockImplementationOnce((...request) =>
-      timers.setTimeout(40_000, null, request[1]).then(() => open(...request)),
-    );
+    cluster.open = (...request) => {
+      cluster.open = open;
+      return timers.setTimeout(40_000, null, request[1]).then(() => open(...request));
+    };
     cluster.streams[0].chunks.end();
     await pass(41_000);
     for (let second = 0; second < 100; second++) {
