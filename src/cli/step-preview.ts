@@ -37,10 +37,13 @@ const REASONS: Readonly<Record<Exclude<StepResult, "done">, string>> = {
   too_large: "its value is too large for this cluster",
 };
 
-/** Sends transactions as writes, and all other requests as reads. */
-export function senderOf({ caller }: Pick<Session, "caller">): Send {
+/** Sends transactions as `txnKind`, and all other requests as reads. */
+export function senderOf(
+  { caller }: Pick<Session, "caller">,
+  txnKind: "read" | "write" = "write",
+): Send {
   return (method, path, json) => {
-    const kind = path === "/v1/txn" ? "write" : "read";
+    const kind = path === "/v1/txn" ? txnKind : "read";
     return caller.call({ kind, method, path, ...(json && { json }) });
   };
 }
@@ -139,10 +142,14 @@ function formatKey(key: string): { readonly named: Result["data"]; readonly name
   return { named, name: oneLine(displayValue(bytes)) };
 }
 
-export function planText({ purpose }: Pick<Plan, "purpose">, counts: Counts): string {
+export function planText(
+  { purpose }: Pick<Plan, "purpose">,
+  counts: Counts,
+  unit: "keys" | "files" = "keys",
+): string {
   const { create, update, skip } = counts;
-  const plan = `create ${create}, update ${update}, delete ${counts.delete} and skip ${skip} keys`;
-  return `${purpose}: ${plan}.${locksText(counts)}`;
+  const plan = `create ${create}, update ${update}, delete ${counts.delete} and skip ${skip}`;
+  return `${purpose}: ${plan} ${unit}.${locksText(counts)}`;
 }
 
 /** `subject` begins the summary, as in "Undo to revision 7". */

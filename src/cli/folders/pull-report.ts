@@ -1,7 +1,14 @@
 /** Prints what a pull has done, or would do. */
 import { oneLine } from "../../lib/text.ts";
 import type { Output } from "../output.ts";
-import { countFields, type Counts, formatSkip, noCounts, resultText } from "../step-preview.ts";
+import {
+  countFields,
+  type Counts,
+  formatSkip,
+  noCounts,
+  planText,
+  resultText,
+} from "../step-preview.ts";
 import type { Folder } from "./folder.ts";
 import type { Mirror } from "./mirror.ts";
 import { SKIP_REASONS, type SkipReason } from "./names.ts";
@@ -50,10 +57,9 @@ export function printPlan({ output, folder }: Reported, round: Round): void {
   }
   const counts = countsOf(round);
   const [path, { revision }] = [folder.display(""), round];
-  const { create, update, skip } = counts;
-  const plan = `create ${create}, update ${update}, delete ${counts.delete} and skip ${skip} files`;
+  const purpose = `To pull revision ${revision} into ${oneLine(path)}`;
   const data = { folder: path, ...countFields(counts), revision, dry_run: true };
-  output.print(`To pull revision ${revision} into ${oneLine(path)}: ${plan}.`, data);
+  output.print(planText({ purpose }, counts, "files"), data);
 }
 
 function countsOf({ plan, skipped }: Round): Counts {

@@ -184,11 +184,9 @@ async function check(job: Push, { transactions }: Comparison): Promise<void> {
 async function requireAcceptedSize(job: Push, puts: readonly Step[]): Promise<void> {
   const { session, flags, folder, prefix } = job;
   const largest = puts.reduce((a, b) => (b.value.length > a.value.length ? b : a));
-  // It is sent as a read, because its outcome is never unknown.
-  const send: Send = (method, path, json) =>
-    session.caller.call({ kind: "read", method, path, ...(json && { json }) });
   try {
-    await checkWritable(send, [largest]);
+    // It is sent as a read, because its outcome is never unknown.
+    await checkWritable(senderOf(session, "read"), [largest]);
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
     // A preview needs only the permission to read, and the check of the quotas explains more.
