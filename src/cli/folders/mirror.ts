@@ -1,6 +1,6 @@
 /**
- * Keeps a folder equal to the keys that it is told about. After its first round, it compares only
- * the names that have changed, so the work for a change does not depend on the number of keys.
+ * Synchronizes a folder with a set of keys. The first round compares all names. Later rounds
+ * compare only the changed names, so the cost of a change does not depend on the number of keys.
  */
 import { Output } from "../output.ts";
 import { Progress } from "../progress.ts";

@@ -12,9 +12,9 @@
  *    only if its own log is not ahead of the state.
  * 4. Serve. A member starts Raft once a majority of the voters has retired.
  *
- * Every step is saved before it is published. Outdated reports are harmless: if etcd committed
- * more, a member of every majority has a newer log, and all prepare anew. Learners, and a minority
- * of voters that never started, get the data later through Raft.
+ * Every step is saved before it is published. An outdated report cannot lose a write. If etcd has
+ * committed more entries, every majority includes a member with a newer log, so the members repeat
+ * step 2. Learners, and a minority of voters that never started, get the data later through Raft.
  *
  * A member acts only on responses from the peer URLs in etcd's log, and accepts a file only if it
  * has the hash in such a response. A report has no keys or secrets. Any caller that passes peer TLS
