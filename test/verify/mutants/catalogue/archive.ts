@@ -72,7 +72,7 @@ export const archive: readonly Mutation[] = [
         to: "return false;",
       },
     ],
-    tests: ["test/backup/timelines.test.ts"],
+    tests: ["test/backup/timelines.slow.test.ts"],
   },
   {
     id: "A2-foreign-log-is-continued",

@@ -24,7 +24,7 @@ export const overload: readonly Mutation[] = [
         to: "left >= 0",
       },
     ],
-    tests: ["test/lib/fair-shares.test.ts", "test/http/connections.test.ts"],
+    tests: ["test/lib/fair-shares.test.ts", "test/http/connections.slow.test.ts"],
   },
   {
     id: "B2-given-back-twice",

@@ -451,7 +451,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
         to: "return finish(false);",
       },
     ],
-    tests: ["test/core/storage/disk.nodejs.test.ts"],
+    tests: ["test/core/storage/disk.nodejs.slow.test.ts"],
   },
   {
     id: "W4-quota-ignores-the-disk",
