@@ -27,15 +27,15 @@ export interface HeartbeatStreamOptions extends OvertakingLimits {
 }
 
 /** The main stream has a backlog from this size, which takes 130 ms at 1 Mbit/s. */
-const BACKLOG_BYTES = 16 * KIB;
+export const BACKLOG_BYTES = 16 * KIB;
 /** This stream is needed when queues are long, and a new one is then slow to open. */
 const TIMEOUT_FACTOR = 3;
 
-function isHeartbeat({ type }: Message): boolean {
+export function isHeartbeat({ type }: Message): boolean {
   return type === "heartbeat" || type === "heartbeatResponse";
 }
 
-function isVote({ type }: Message): boolean {
+export function isUrgent({ type }: Message): boolean {
   return (
     type === "preVote" || type === "preVoteResponse" || type === "vote" || type === "voteResponse"
   );
@@ -67,7 +67,7 @@ export class HeartbeatStream {
     if (!this.#hasMovingBacklog(main) || stream === null) return;
     const now = performance.now();
     const isDue = now - this.#sentAt >= this.#options.intervalMs;
-    const copies = messages.filter((m) => isVote(m) || (isDue && isHeartbeat(m)));
+    const copies = messages.filter((m) => isUrgent(m) || (isDue && isHeartbeat(m)));
     if (copies.length === 0) return;
     this.#sentAt = now;
     void stream.send(this.#options.encode(copies));

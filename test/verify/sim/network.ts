@@ -6,9 +6,12 @@ import type { Transport } from "../../../src/core/driver/interfaces.ts";
 import type { ChunkResponse, SnapshotChunk } from "../../../src/core/driver/incoming-snapshot.ts";
 import type { Message } from "../../../src/core/raft/message.ts";
 import type { NodeId, Term } from "../../../src/core/raft/types.ts";
+import { messageBytes } from "../../../src/net/peer/codec.ts";
+import { BACKLOG_BYTES, isHeartbeat, isUrgent } from "../../../src/net/peer/heartbeat-stream.ts";
 import type { Sender } from "../../../src/net/peer/identity.ts";
 import type { Prng } from "../../support/prng.ts";
 import type { EventQueue } from "./events.ts";
+import type { Payload, SimLinks } from "./links.ts";
 import type { SimOptions } from "./options.ts";
 import type { RareStateCounter } from "./rare-state-counter.ts";
 
@@ -16,6 +19,8 @@ import type { RareStateCounter } from "./rare-state-counter.ts";
 export interface Receiver {
   /** `sender` is the identity that the sender claims. */
   receive(message: Message, sender: Sender): void;
+  /** A large message or request from the peer is still arriving. */
+  arriving(peer: NodeId, elapsedMs: number): void;
   /** Calls `handle` once the sender of a peer call is admitted. */
   admit(sender: Sender, handle: () => void): void;
   /** Handles the hello that peers send every second. */
@@ -45,6 +50,7 @@ const SNAPSHOT_TIMEOUT_MS = 500;
 const SNAPSHOT_TRIES = 3;
 const SNAPSHOT_REPEATS_MAX = 8;
 const MINUTE_MS = 60_000;
+const SMALL_CALL: Payload = { bytes: 100, lane: "responses" };
 
 export class SimNetwork {
   private readonly events: EventQueue;
@@ -56,6 +62,10 @@ export class SimNetwork {
   private readonly machines = new Map<NodeId, number>();
   /** The nodes that neither send nor read cluster time in messages, as before 0.7.0. */
   readonly oldNodes = new Set<NodeId>();
+  /** If set, bandwidth and fixed delays replace the random delays, losses and duplicates. */
+  links: SimLinks | null = null;
+  /** If false, leaders learn nothing of congested links, as before 0.11.0. */
+  reportsCongestion = true;
   private cut = new Set<string>();
   /** The time until which each stalled link delays its messages. */
   private clogs = new Map<string, number>();
@@ -149,8 +159,17 @@ export class SimNetwork {
     const isOld = this.oldNodes.has(source.id) || this.oldNodes.has(to);
     for (const sent of messages) {
       const message = isOld ? { ...sent, time: undefined } : sent;
-      this.deliver(source.id, to, (receiver) => receiver.receive(message, presented));
+      const arrive = (receiver: Receiver) => receiver.receive(message, presented);
+      const bytes = messageBytes(message);
+      this.deliver(source.id, to, arrive, { payload: { bytes, lane: "main" } });
+      if (this.overtakes(message))
+        this.deliver(source.id, to, arrive, { payload: { bytes, lane: "heartbeats" } });
     }
+  }
+
+  private overtakes(message: Message): boolean {
+    if (this.links === null || !(isHeartbeat(message) || isUrgent(message))) return false;
+    return this.links.backlog(message.from, message.to).bytes >= BACKLOG_BYTES;
   }
 
   /** Delivers a message zero, one or two times. `once` disables duplicates. */
@@ -158,10 +177,18 @@ export class SimNetwork {
     from: NodeId,
     to: NodeId,
     arrive: (receiver: Receiver) => void,
-    { once = false }: { once?: boolean } = {},
+    { once = false, payload = SMALL_CALL }: { once?: boolean; payload?: Payload } = {},
   ): void {
     const { random, options } = this;
     const way = { from, to, arrive };
+    if (this.links !== null) {
+      const onArriving = (elapsedMs: number) => {
+        const isTimed = this.reportsCongestion && payload.lane === "request";
+        this.receivers.get(to)?.arriving(from, isTimed ? elapsedMs : 0);
+      };
+      const onArrived = () => this.carry(way, 0);
+      return this.links.send(from, to, { ...payload, onArriving, onArrived });
+    }
     if (this.isHealed || !random.chance(options.lossPercent)) this.carry(way, this.delay());
     if (this.isHealed || once || !random.chance(options.repeatPercent)) return;
     this.carry(way, random.between(1, options.repeatDelayMaxMs));

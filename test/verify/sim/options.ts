@@ -1,4 +1,5 @@
 /** The options of a simulated run, drawn from its seed. Limits are tiny so that runs hit them. */
+import type { RaftOptions } from "../../../src/core/raft/options.ts";
 import type { Prng } from "../../support/prng.ts";
 
 export const ELECTION_MS = 300;
@@ -27,6 +28,9 @@ export interface SimOptions {
   readonly trailingEntries: number;
   readonly segmentBytesMax: number;
   readonly snapshotChunkBytes: number;
+  readonly snapshotLogBytes?: number;
+  /** Replaces the timing and the tiny limits of Raft. */
+  readonly raft?: Partial<RaftOptions>;
 }
 
 /** The faults to inject. */
@@ -172,5 +176,6 @@ export function raftOptions(options: SimOptions) {
     // Hedged reads are enabled in a quarter of the runs.
     ...(options.windowMessages === 5 && { readHedgeMs: 5 }),
     ...(options.windowMessages >= 5 && { readOverlapMs: 2, hasWatchers: () => true }),
+    ...options.raft,
   };
 }

@@ -7,7 +7,7 @@ import { type Call, callWithTimeout } from "../../../src/net/request/call.ts";
 import { Prng } from "../../support/prng.ts";
 import { EventQueue } from "./events.ts";
 import { SimNetwork } from "./network.ts";
-import { drawOptions, ELECTION_MS } from "./options.ts";
+import { drawOptions, raftOptions } from "./options.ts";
 import { SimNode } from "./sim-node.ts";
 import { SimServices } from "./sim-service.ts";
 
@@ -33,8 +33,10 @@ export class ReliableCluster {
   readonly nodes: readonly SimNode[];
   readonly network: SimNetwork;
   readonly errors: unknown[] = [];
+  trace: (line: string) => void = () => {};
 
-  constructor(seed: string, given = {}) {
+  /** `given` replaces options of the simulator, and `limits` those of the service. */
+  constructor(seed: string, given = {}, limits = {}) {
     const events = this.events;
     this.random = new Prng(`${seed}/locks`);
     const nodes = this.random.pick([3, 3, 5]);
@@ -42,20 +44,26 @@ export class ReliableCluster {
     const network = new SimNetwork(events, new Prng(`${seed}/network`), { options });
     this.network = network;
     const capacity = () => NO_QUOTA;
-    const services = new SimServices({ events, network, electionMs: ELECTION_MS, capacity });
+    const { electionMs } = raftOptions(options);
+    const services = new SimServices({ events, network, electionMs, capacity, limits });
     this.services = services;
     const ids = Array.from({ length: options.nodes }, (_, at) => `n${at + 1}` as NodeId);
-    const shared = { ids, seed, options, events, network, trace: () => {}, onEvent: () => {} };
+    const shared = { ids, seed, options, events, network };
     this.nodes = ids.map(
       (id) =>
         new SimNode({
           ...shared,
           id,
+          trace: (line) => this.trace(line),
+          onEvent: (node) => this.onEvent(node),
           onStart: (node, life) => services.start(node, life),
           onChange: (node, now) => services.changed(node, now),
         }),
     );
   }
+
+  /** Called after every event that may have changed the node. */
+  protected onEvent(_node: SimNode): void {}
 
   /** All clocks run at the same rate. */
   call(): Call {

@@ -1,6 +1,7 @@
 /** Runs one scenario until it completes or fails. */
 import { createHash } from "node:crypto";
 import { type Scenario, SimCluster, type SimResult } from "./cluster.ts";
+import { runLinkRule } from "./link-rules.ts";
 
 /** An invariant violation. */
 export interface Failure {
@@ -25,8 +26,9 @@ export async function runScenario(
 ): Promise<Success | Failure> {
   const lines: string[] = [];
   try {
-    const cluster = new SimCluster(scenario, { trace, lines });
-    const result = await cluster.run();
+    const result = scenario.seed.startsWith("links-")
+      ? await runLinkRule(scenario.seed, lines)
+      : await new SimCluster(scenario, { trace, lines }).run();
     return { kind: "success", result, lines };
   } catch (error) {
     return { kind: "failure", scenario, error: stackOf(error), lines };

@@ -201,7 +201,7 @@ export class SimNode {
       random: new Prng(`${deps.seed}/raft/${this.id}/${generation}`),
       snapshots: {
         entries: deps.options.snapshotEntries,
-        logBytes: 1_000_000,
+        logBytes: deps.options.snapshotLogBytes ?? 1_000_000,
         trailingEntries: deps.options.trailingEntries,
       },
       segmentBytesMax: deps.options.segmentBytesMax,

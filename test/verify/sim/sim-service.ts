@@ -26,7 +26,10 @@ import { LeaderWatch } from "../../../src/service/cluster/leader-watch.ts";
 import { NO_CAPABILITIES } from "../../../src/net/peer/capabilities.ts";
 import { PEER_CALLS, type PeerCalls } from "../../../src/net/peer/peer-calls.ts";
 import { PeerCallError } from "../../../src/net/peer/peer-link.ts";
+import { STREAMED_CALL_BYTES_MAX } from "../../../src/net/peer/protocol.ts";
+import { timeoutsFor } from "../../../src/lib/timeouts.ts";
 import type { EventQueue } from "./events.ts";
+import type { Payload } from "./links.ts";
 import type { SimNetwork } from "./network.ts";
 import type { SimProcess, SimNode } from "./sim-node.ts";
 
@@ -34,6 +37,8 @@ export interface SimServicesDeps {
   readonly events: EventQueue;
   readonly network: SimNetwork;
   readonly electionMs: number;
+  /** Replaces the small limits of the service. */
+  readonly limits?: Partial<KvServiceDeps["limits"]>;
   /** The current storage quota of each node. */
   readonly capacity: (life: SimProcess) => Quota;
   /** Whether nodes run the read probe, on which their readiness depends. */
@@ -88,6 +93,7 @@ export class SimServices {
         retention: RETENTION,
         valueBytesMax: 1_000_000,
         requestsPerSecond: null,
+        ...this.deps.limits,
       },
       clientUrlOf: () => null,
       peerUrlOf: () => null,
@@ -201,8 +207,10 @@ export class SimServices {
       ask: (asked: LeaderNode, consistencyCheck: ConsistencyCheck) => Promise<Reply>,
     ) => this.call({ node, generation, peer, timeoutMs, ask });
     return {
-      forward: (peer, proposals, timeoutMs) =>
-        call(peer, timeoutMs, (asked) => acceptForward(asked, { from: node.id, proposals })),
+      forward: (peer, proposals, timeoutMs) => {
+        const ask = (asked: LeaderNode) => acceptForward(asked, { from: node.id, proposals });
+        return this.call({ node, generation, peer, timeoutMs, ask, proposals });
+      },
       readIndex: (peer, request, timeoutMs) => {
         const ask = this.readIndexHandler(node.id, peer, request);
         return this.call({ node, generation, peer, timeoutMs, ask, mayRepeat: true });
@@ -238,6 +246,19 @@ export class SimServices {
     };
   }
 
+  /** How forwarded writes cross limited links. Their timeout starts when they have arrived. */
+  private payloadOf(
+    proposals: readonly Uint8Array[] | undefined,
+    onExpired: () => void,
+  ): Payload | undefined {
+    if (proposals === undefined || this.deps.network.links === null) return undefined;
+    const bytes = proposals.reduce((sum, { length }) => sum + length, 0);
+    if (bytes <= STREAMED_CALL_BYTES_MAX) return { bytes, lane: "main" };
+    if (!PEER_CALLS.forward.mustNotBeLate(proposals)) return { bytes, lane: "request" };
+    const limit = { ms: timeoutsFor(this.deps.electionMs).requestMs, onExpired };
+    return { bytes, lane: "request", limit };
+  }
+
   /** The request or the response may be lost. */
   private call<Reply>(call: Call<Reply>): Promise<Reply> {
     const { node, generation, peer, timeoutMs, ask, mayRepeat } = call;
@@ -249,7 +270,9 @@ export class SimServices {
           this.settles(() => reject(new PeerCallError(peer, text, { sent }))),
         );
       if (!network.isConnected(peer)) return events.after(1, fail("no connection", false));
-      events.after(timeoutMs, fail("the request timed out", true));
+      const onTimeout = fail("the request timed out", true);
+      const payload = this.payloadOf(call.proposals, onTimeout);
+      if (payload === undefined) events.after(timeoutMs, onTimeout);
       const answer = (reply: Reply) =>
         network.deliver(
           peer,
@@ -267,6 +290,7 @@ export class SimServices {
         node.id,
         peer,
         (receiver) => {
+          if (payload !== undefined) events.after(timeoutMs, onTimeout);
           const other = this.nodes.get(peer);
           const asked = other?.life;
           if (other === undefined || !asked) return;
@@ -283,7 +307,7 @@ export class SimServices {
             this.settles(() => void ask(watched, consistencyCheck).then(answer)),
           );
         },
-        { once: !mayRepeat },
+        { once: !mayRepeat, payload },
       );
     });
   }
@@ -296,5 +320,6 @@ interface Call<Reply> {
   readonly timeoutMs: number;
   /** Whether the network may duplicate the request. */
   readonly mayRepeat?: boolean;
+  readonly proposals?: readonly Uint8Array[];
   readonly ask: (asked: LeaderNode, consistencyCheck: ConsistencyCheck) => Promise<Reply>;
 }

@@ -1,0 +1,94 @@
+/** A simulated cluster with the limits of production, links of limited bandwidth, and writers. */
+import { must } from "../../../src/lib/assert.ts";
+import { ServiceError } from "../../../src/net/request/errors.ts";
+import { raftOptions } from "../../../src/server/config/sizing.ts";
+import { Checker } from "./checker.ts";
+import { type LinkShape, SimLinks } from "./links.ts";
+import { ReliableCluster } from "./reliable-cluster.ts";
+import { leaderOf, type SimNode } from "./sim-node.ts";
+
+export interface LinkClusterOptions {
+  readonly nodes: number;
+  readonly electionMs: number;
+  readonly trace: (line: string) => void;
+}
+
+export interface Write {
+  readonly sentAt: number;
+  /** Null until the write has ended. */
+  isStored: boolean | null;
+}
+
+const GIB = 2 ** 30;
+
+export class LinkCluster extends ReliableCluster {
+  readonly links = new SimLinks(this.events);
+  readonly checker: Checker;
+  readonly writes: Write[] = [];
+  /** The times of the elections after the first. */
+  readonly electedAt: number[] = [];
+
+  constructor(seed: string, { nodes, electionMs, trace }: LinkClusterOptions) {
+    const config = { heartbeatMs: 100, electionMs, leaseDrift: null };
+    const raft = { ...raftOptions(config), logBytesMax: GIB };
+    const storage = { snapshotEntries: GIB, snapshotLogBytes: GIB, segmentBytesMax: 100_000 };
+    const limits = { writes: { writesMax: 10_000, bytesMax: GIB }, valueBytesMax: GIB };
+    super(seed, { nodes, raft, ...storage }, limits);
+    this.network.links = this.links;
+    this.checker = new Checker(nodes);
+    this.trace = (line) => trace(`${this.events.now} ${line}`);
+  }
+
+  protected override onEvent(node: SimNode): void {
+    this.checker.check(node);
+    if (this.checker.leaders > this.electedAt.length + 1) this.electedAt.push(this.events.now);
+  }
+
+  get leader(): SimNode {
+    return must(leaderOf(this.nodes), "there is no leader");
+  }
+
+  async start(): Promise<void> {
+    for (const node of this.nodes) node.start();
+    const isServing = () => this.nodes.every(({ life }) => life?.store.commands > 0);
+    await this.runUntil("the first command", 20_000, isServing);
+    await this.runFor(this.random.between(1_000, 3_000));
+  }
+
+  shape(nodes: readonly SimNode[], shape: LinkShape): void {
+    this.trace(`the links of ${nodes.map(({ id }) => id).join(" ")}: ${JSON.stringify(shape)}`);
+    for (const { id } of nodes) this.links.shapes.set(id, shape);
+  }
+
+  write(node: SimNode, bytes: number, onEnd = () => {}): void {
+    const write: Write = { sentAt: this.events.now, isStored: null };
+    this.writes.push(write);
+    const value = new Uint8Array(bytes);
+    const put = { type: "put", key: "key", value, conditions: [], returnPrevious: false };
+    this.services.hasSettled = true;
+    const onError = (error: unknown) => {
+      const isExpected = error instanceof ServiceError && this.events.now > write.sentAt;
+      if (!isExpected) this.errors.push(error);
+      write.isStored = false;
+    };
+    void this.services
+      .serviceOf(node)
+      .write(put, this.call())
+      .then(({ ok }) => (write.isStored = ok), onError)
+      .then(onEnd);
+  }
+
+  /** Writes at a fixed rate, at these nodes in turn. */
+  writeEvery(intervalMs: number, bytes: number, nodes: readonly SimNode[]): void {
+    const next = (count: number) => {
+      this.write(nodes[count % nodes.length], bytes);
+      this.events.after(intervalMs, () => next(count + 1));
+    };
+    next(0);
+  }
+
+  /** A client that sends its next write when the last one has ended. */
+  writeInLoop(bytes: number, node: SimNode): void {
+    this.write(node, bytes, () => this.events.after(1, () => this.writeInLoop(bytes, node)));
+  }
+}

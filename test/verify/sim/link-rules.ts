@@ -1,0 +1,170 @@
+/** Invariant I14 on links of limited bandwidth. Each seed checks one rule. */
+import { assert } from "../../../src/lib/assert.ts";
+import { Prng } from "../../support/prng.ts";
+import type { SimResult } from "./cluster.ts";
+import { LinkCluster } from "./link-cluster.ts";
+import { BYTES_PER_MS_AND_MBIT, FAST, type LinkShape } from "./links.ts";
+import { TIMEOUT_MS } from "./reliable-cluster.ts";
+import { leaderOf, type SimNode } from "./sim-node.ts";
+
+const MIB = 2 ** 20;
+const RECOVERY_MS = 30_000;
+const STEADY_MS = 10_000;
+const OVERLOAD_MS = 110_000;
+
+type StartCluster = () => Promise<LinkCluster>;
+
+const RULES = [slowMinority, equallySlow, slowMinority, singleWrite];
+
+/** The number at the end of the seed selects the rule. Rejects if the rule does not hold. */
+export async function runLinkRule(seed: string, lines: string[]): Promise<SimResult> {
+  const random = new Prng(`${seed}/links`);
+  const options = { nodes: random.pick([3, 5]), electionMs: random.pick([500, 1_000]) };
+  const rule = RULES[Number(/\d*$/.exec(seed)[0]) % RULES.length];
+  const { events, writes, checker } = await rule(async () => {
+    lines.push(`${rule.name} ${JSON.stringify(options)}`);
+    const cluster = new LinkCluster(seed, { ...options, trace: (line) => lines.push(line) });
+    await cluster.start();
+    return cluster;
+  });
+  return {
+    events: events.count,
+    simulatedMs: events.now,
+    operations: writes.length,
+    answered: writes.filter(({ isStored }) => isStored).length,
+    leaders: checker.leaders,
+    committed: checker.committed,
+    rare: [],
+  };
+}
+
+/** If a majority without the leader could carry the writes, they succeed again within 30 s. */
+async function slowMinority(start: StartCluster): Promise<LinkCluster> {
+  const cluster = await start();
+  const { random, nodes, leader } = cluster;
+  const others = nodes.filter((node) => node !== leader);
+  const second = nodes.length === 5 ? [random.pick(others)] : [];
+  const healthy = others.filter((node) => !second.includes(node));
+  const shape = drawSlowLink(random);
+  // A slow member that is near acknowledges first, so it looks like the best successor.
+  cluster.shape(healthy, { ...FAST, delayMs: random.pick([0, 20]) });
+  cluster.shape([leader, ...second], shape);
+  if (random.chance(20)) second[0]?.stop("power");
+  if (random.chance(15)) leader.diskFaults.extraSyncMs = () => 300;
+  const mbits = Math.min(shape.upMbits / others.length, shape.downMbits);
+  const bytesPerMs = random.pick([1.6, 3, 6]) * mbits * BYTES_PER_MS_AND_MBIT;
+  const bytes = random.pick([10_000, 20_000, 200_000]);
+  cluster.trace(`writes of ${bytes} bytes, at ${bytesPerMs} KB/s`);
+  cluster.writeEvery(bytes / bytesPerMs, bytes, healthy);
+  if (random.chance(50)) cluster.writeEvery(500, 100, healthy);
+  await expectRecovery(cluster, healthy);
+  if (random.chance(30)) {
+    cluster.shape([leader, ...second], FAST);
+    await cluster.runFor(STEADY_MS);
+    await returnLeadership(cluster, leader);
+    cluster.shape([leader, ...second], shape);
+    await expectRecovery(cluster, healthy);
+  }
+  return cluster;
+}
+
+function drawSlowLink(random: Prng): LinkShape {
+  const mbits = random.pick([0.5, 1]);
+  const way = random.pick(["up", "up", "both", "both", "down"]);
+  return {
+    upMbits: way === "down" ? FAST.upMbits : mbits,
+    downMbits: way === "up" ? FAST.downMbits : mbits,
+    delayMs: random.pick([0, 0, 40]),
+  };
+}
+
+async function returnLeadership(cluster: LinkCluster, to: SimNode): Promise<void> {
+  to.diskFaults.extraSyncMs = () => 0;
+  await cluster.runFor(2_000);
+  cluster.leader.life.node.transfer(to.id, () => {});
+  await cluster.runUntil("the transfer", TIMEOUT_MS, () => to.leads);
+}
+
+/** The 30 s count from the first write that fails. */
+async function expectRecovery(cluster: LinkCluster, healthy: readonly SimNode[]): Promise<void> {
+  const { events, nodes, writes } = cluster;
+  const onsetAt = events.now;
+  for (let healthySince = events.now; events.now - healthySince < STEADY_MS + TIMEOUT_MS; ) {
+    await cluster.runFor(500);
+    const failed = writes.filter(({ sentAt, isStored }) => sentAt >= onsetAt && isStored === false);
+    const [first, last] = [failed.at(0)?.sentAt ?? 0, failed.at(-1)?.sentAt ?? 0];
+    assert(last - first < RECOVERY_MS, "writes fail for 30 s beside a healthy majority");
+    assert(events.now - onsetAt < OVERLOAD_MS, "a slow member still leads");
+    healthySince = healthy.includes(leaderOf(nodes)) ? Math.max(healthySince, last) : events.now;
+  }
+}
+
+/**
+ * If all links or disks are equally slow, the cluster stores about as much as one whose leader
+ * never learns of congestion. It tries at most one minority of leaders.
+ */
+async function equallySlow(start: StartCluster): Promise<LinkCluster> {
+  const [cluster, control] = [await start(), await start()];
+  control.network.reportsCongestion = false;
+  const cause = await overload(cluster);
+  await overload(control);
+  const handoversMax = cause === "disks" ? 0 : (cluster.nodes.length - 1) / 2;
+  const handovers = cluster.electedAt.length - control.electedAt.length;
+  assert(handovers <= handoversMax, `the leader changed ${handovers} times among equals`);
+  const [got, expected] = [outcomeOf(cluster), outcomeOf(control)];
+  const comparison = `${JSON.stringify(got)}, and without handovers ${JSON.stringify(expected)}`;
+  cluster.trace(comparison);
+  assert(got.applied >= 0.8 * expected.applied, `too few writes were applied: ${comparison}`);
+  assert(got.stored >= 0.8 * expected.stored, `too few writes succeeded: ${comparison}`);
+  return cluster;
+}
+
+function outcomeOf({ nodes, writes }: LinkCluster): { applied: number; stored: number } {
+  return {
+    applied: Math.max(...nodes.map(({ life }) => life.store.revision)),
+    stored: writes.filter(({ isStored }) => isStored).length,
+  };
+}
+
+async function overload(cluster: LinkCluster): Promise<string> {
+  const { random, nodes } = cluster;
+  const cause = random.pick(["disks", "rate", "rate", "clients", "clients"]);
+  const bytes = random.pick([10_000, 30_000]);
+  const load = random.pick([0.7, 0.9, 1.2, 1.6, 3]);
+  const writeMs = (bytes * (nodes.length - 1)) / BYTES_PER_MS_AND_MBIT;
+  cluster.trace(`${cause}: writes of ${bytes} bytes, at ${load} times the capacity`);
+  if (cause === "disks") {
+    const syncMs = random.pick([700, 2_000, 6_000]);
+    for (const { diskFaults } of nodes) diskFaults.extraSyncMs = () => syncMs;
+  } else {
+    cluster.shape(nodes, { upMbits: 1, downMbits: 1, delayMs: random.pick([0, 20]) });
+  }
+  if (cause === "clients") {
+    for (let at = 0; at < (load * TIMEOUT_MS) / writeMs; at++)
+      cluster.writeInLoop(bytes, nodes[at % nodes.length]);
+  } else {
+    cluster.writeEvery(writeMs / load, bytes, nodes);
+  }
+  await cluster.runFor(OVERLOAD_MS);
+  return cause;
+}
+
+/** A single write at 10 Mbit/s causes no election, although small writes time out behind it. */
+async function singleWrite(start: StartCluster): Promise<LinkCluster> {
+  const cluster = await start();
+  const { random, nodes, leader } = cluster;
+  const shape = { upMbits: 10, downMbits: 10, delayMs: random.pick([0, 30]) };
+  cluster.shape(random.pick([nodes, [leader]]), shape);
+  if (random.chance(80)) cluster.writeEvery(200, random.pick([100, 5_000]), nodes);
+  await cluster.runFor(1_100);
+  const bytes = random.pick([1.5 * MIB, 1.5 * MIB, 4 * MIB, 8 * MIB]);
+  cluster.trace(`a write of ${bytes} bytes`);
+  const revision = leader.life.store.revision;
+  cluster.write(random.pick(nodes), bytes);
+  await cluster.runFor((1.3 * bytes * nodes.length) / (10 * BYTES_PER_MS_AND_MBIT) + STEADY_MS);
+  assert(cluster.electedAt.length === 0 && leader.leads, "a single write caused an election");
+  const hasWrite = ({ life }: SimNode) =>
+    life.store.revision > revision && life.raft.core.log.bytes > bytes;
+  assert(nodes.every(hasWrite), "the write did not reach all members");
+  return cluster;
+}
