@@ -44,7 +44,12 @@ import { beginRecovery, endRecovery, reportOpenedData } from "./damage.ts";
 import { openPeerRegistry, recordMembership } from "./member-records.ts";
 import type { NodeComponents } from "./components.ts";
 import { createPeerTransport, type PeerEvents } from "./peer-transport.ts";
-import { roleChangeMessage, membershipMessage, snapshotMessage } from "./status-messages.ts";
+import {
+  roleChangeMessage,
+  membershipMessage,
+  slowLeaderLogger,
+  snapshotMessage,
+} from "./status-messages.ts";
 import { createGuard } from "./requests.ts";
 
 /** Raft emits these only in its turns, and the first turn runs after `openNode` has subscribed. */
@@ -88,6 +93,7 @@ export async function openNode(
     raft: {
       ...raftOptions(config, self.bootstrap, limits),
       hasWatchers,
+      isCongested: (peer) => transport.isCongested(peer),
       pauseMs: followCpuLimit(jobs),
     },
     random,
@@ -214,6 +220,7 @@ function sharedWithService({ requests: { scheduler }, signedTokens }: Context) {
 function observersOf(options: Context) {
   return {
     onApplied: (ms: number) => options.monitoring.applies.observe(performance.now(), ms),
+    onSlowLeader: slowLeaderLogger(options.log),
     onSnapshot: (event: SnapshotEvent) => reportSnapshotEvent(event, options),
   };
 }

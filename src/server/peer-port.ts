@@ -88,8 +88,8 @@ function peerServer(parts: NodeComponents, context: Context, activation: Activat
         log.info({ peer: from }, "established TCP streaming connection with remote peer");
     },
     onReceived: (from, bytes) => monitoring.onReceived(from, bytes),
-    onArriving(peer) {
-      if (isRunning()) node.enqueue({ type: "arriving", peer });
+    onArriving(peer, elapsedMs) {
+      if (isRunning()) node.enqueue({ type: "arriving", peer, elapsedMs });
     },
     limits: { ...peerServerLimits(config.electionMs), connectionsMax: connections.peers },
     onForeignCluster: throttled((cluster) =>

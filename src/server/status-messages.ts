@@ -3,6 +3,7 @@ import { throttled } from "./process/throttle.ts";
 import type { SnapshotEvent } from "../core/driver/snapshots.ts";
 import { unreachable } from "../lib/assert.ts";
 import type { CurrentConfiguration } from "../core/driver/node.ts";
+import type { SlowLeaderEvent } from "../core/raft/slow-leader.ts";
 import type { RaftStatus } from "../core/raft/status.ts";
 import type { Log } from "./process/log.ts";
 
@@ -81,6 +82,23 @@ export function snapshotMessage(event: SnapshotEvent): string {
     default:
       return unreachable(event);
   }
+}
+
+const SLOW_LEADER_CAUSES: Readonly<Record<SlowLeaderEvent["cause"], string>> = {
+  disk: "the disk of this leader is much slower than those of the other members",
+  uplink: "writes commit late, because the network from this leader to its followers is too slow",
+  downlink: "forwarded writes arrive late, because the network to this leader is too slow",
+};
+
+/** Warns of every handover, and at intervals of a slow leader that stays. */
+export function slowLeaderLogger(log: Log): (event: SlowLeaderEvent) => void {
+  const warnOfStaying = throttled((cause: string) =>
+    log.warn(`${cause}: no faster majority is known, so write less or add bandwidth`),
+  );
+  return ({ cause, successor }) => {
+    if (successor === null) warnOfStaying(SLOW_LEADER_CAUSES[cause]);
+    else log.warn(`${SLOW_LEADER_CAUSES[cause]}: handing leadership over to ${successor}`);
+  };
 }
 
 export function stuckDiskMessage(ms: number): string {

@@ -7,6 +7,7 @@ import type { Input, Message, Ready, ProposalRefusal } from "../raft/message.ts"
 import { implausibleReason } from "../raft/plausibility.ts";
 import type { Raft } from "../raft/raft.ts";
 import type { RaftView } from "../raft/view.ts";
+import type { SlowLeaderEvent } from "../raft/slow-leader.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { ChangeRefusal, ChangeAccepted } from "../raft/reconfigure.ts";
 import type { TransferRefusal } from "../raft/transfer.ts";
@@ -54,6 +55,7 @@ export interface NodeDeps<Result> {
   readonly onConfiguration: (now: CurrentConfiguration) => void;
   /** Called with the duration of each batch of entries that was applied. */
   readonly onApplied?: ((ms: number) => void) | undefined;
+  readonly onSlowLeader?: ((event: SlowLeaderEvent) => void) | undefined;
   /** Called before each proposal. It may propose an entry that must precede it. */
   readonly beforeProposal?: ((raft: RaftView<"propose">, now: Millis) => void) | undefined;
 }
@@ -396,6 +398,7 @@ export class RaftNode<Result> {
     this.reads.complete(ready);
     const { term } = this.deps.raft.core;
     for (const transfer of ready.snapshotsTo) this.deps.snapshots.sendTo(transfer, term);
+    if (ready.slowLeader !== null) this.deps.onSlowLeader?.(ready.slowLeader);
     if (ready.moreCommitted) this.wake();
     if (ready.tickAt !== null) this.ticker.requestAt(ready.tickAt);
   }

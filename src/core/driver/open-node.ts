@@ -37,6 +37,7 @@ export interface OpenNodeOptions<Result> extends WalOptions {
   readonly onChange: (now: RaftStatus, before: RaftStatus) => void;
   readonly onConfiguration: (now: CurrentConfiguration) => void;
   readonly onApplied?: (ms: number) => void;
+  readonly onSlowLeader?: NodeDeps<Result>["onSlowLeader"];
   readonly beforeProposal?: NodeDeps<Result>["beforeProposal"];
   readonly onSnapshot: (event: SnapshotEvent) => void;
 }
@@ -213,8 +214,10 @@ function assemble<Result>(
     snapshots: storage.snapshots,
     heal: (damage, done) => snapshots.healFromMemory(damage, done),
   });
-  const { onChange, onConfiguration, onApplied, beforeProposal, resultsBytesMax } = options;
-  const given = { onChange, onConfiguration, onApplied, beforeProposal, resultsBytesMax, guard };
+  const { onChange, onConfiguration, onApplied, onSlowLeader } = options;
+  const { beforeProposal, resultsBytesMax } = options;
+  const observers = { onChange, onConfiguration, onApplied, onSlowLeader };
+  const given = { ...observers, beforeProposal, resultsBytesMax, guard };
   const node = new RaftNode({ raft, log: wal, transport, runtime, machine, snapshots, ...given });
   const segment = must(wal.durable.at(-1), "startup created no segment").sequence;
   const start = newStartNumber(segment, options.random);

@@ -19,6 +19,7 @@ import type { RaftOptions, SavedState } from "./options.ts";
 import { type ConfirmedRead, ReadQueue } from "./read-index.ts";
 import { Recovering } from "./recovering.ts";
 import type { Role } from "./role.ts";
+import type { Resignation, SlowLeaderEvent } from "./slow-leader.ts";
 import type { Millis } from "../../lib/clock.ts";
 import {
   asIndex,
@@ -96,8 +97,8 @@ export class Core {
   /** When this node last heard from the leader of this term. */
   heardLeaderAt: Millis | null = null;
   /**
-   * Nodes that have requested pre-votes in this term. They can never lead this term again, so any
-   * leader message from them is stale.
+   * Nodes that have resigned or requested pre-votes in this term. They can never lead it again, so
+   * any leader message from them is stale.
    */
   readonly steppedDown = new Set<NodeId>();
   /**
@@ -113,6 +114,7 @@ export class Core {
   /** The number of the newest snapshot transfer. */
   transfers = 0;
   missedHeartbeats = 0;
+  resignation: Resignation | null = null;
 
   /** The outputs that the next `drain` will return. */
   outbox: Message[] = [];
@@ -122,6 +124,7 @@ export class Core {
   snapshotsTo: SnapshotTransfer[] = [];
   tickAt: Millis | null = null;
   restore: SnapshotMeta | null = null;
+  slowLeader: SlowLeaderEvent | null = null;
 
   private hardStateChanged = false;
   private durableTerm: Term;

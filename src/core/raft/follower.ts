@@ -5,6 +5,7 @@ import type { Core } from "./core.ts";
 import { commitToReadIndex } from "./follower-reads.ts";
 import type { RaftLog } from "./log.ts";
 import type { MessageOf } from "./message.ts";
+import { abstainsFromCampaign, noteResignation } from "./slow-leader.ts";
 import { isStalledBefore, onTakeoverRequest, pollIfStalled } from "./takeover.ts";
 import { asIndex, type Index, type NodeId, type Position, type Term } from "./types.ts";
 
@@ -15,6 +16,7 @@ export function onFollowerTick(core: Core): void {
   if (core.now + core.options.tickMs < deadline) return;
   // All followers tick with the same heartbeats, so rounded deadlines would often split the vote.
   if (core.now < deadline) return core.requestTick(deadline);
+  if (abstainsFromCampaign(core)) return core.electionTimer.reset(core.now);
   // The node's own vote would wait for the pending write, which may never complete.
   if (core.mayCampaign && !core.isWriting) onElectionTimeout(core);
   else core.electionTimer.reset(core.now);
@@ -138,6 +140,12 @@ export function onTimeoutNow(core: Core, m: MessageOf<"timeoutNow">): void {
   if (role.kind === "leader") return onTakeoverRequest(core, role, m.from);
   if (role.kind !== "follower" || (role.leader !== null && role.leader !== m.from)) return;
   if (core.mayCampaign && !core.diskHangsAt(core.now)) campaign(core, true);
+}
+
+/** The leader's backlog still arrives, and must not delay the next election. */
+export function onResigned(core: Core, m: MessageOf<"resigned">): void {
+  noteStepDown(core, m.from);
+  noteResignation(core, m);
 }
 
 /**

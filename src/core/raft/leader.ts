@@ -13,7 +13,8 @@ import { Progress } from "./progress.ts";
 import { quorumReached } from "./quorum.ts";
 import { hasCommittedInTerm, advanceReconfiguration } from "./reconfigure.ts";
 import type { Leader } from "./role.ts";
-import { onTransferTick, stepDown, advanceTransfer, transferFromSlowDisk } from "./transfer.ts";
+import { noteElected, resignFromSlowLink, transferFromSlowDisk } from "./slow-leader.ts";
+import { onTransferTick, stepDown, advanceTransfer } from "./transfer.ts";
 import type { Millis } from "../../lib/clock.ts";
 import { asIndex, type Index, type NodeId, type Position } from "./types.ts";
 
@@ -51,8 +52,12 @@ export function becomeLeader(core: Core): void {
     mayLease: core.options.leaseMs > 0,
     leaveJointBy: null,
     diskKeptUpAt: core.now,
+    congestion: null,
+    lateAt: null,
+    proposedAt: core.now,
     proposedBytes: 0,
   };
+  noteElected(core);
   // Entries of earlier terms are committed only together with one of this term (§5.4.2), and reads
   // have to wait for that (§6.4 of the thesis). So a leader appends an entry at once.
   core.appendNew("noop", NO_DATA);
@@ -64,6 +69,7 @@ export function propose(core: Core, data: readonly Uint8Array[]): Position | Pro
   if (core.role.kind !== "leader" || core.role.transfer !== null) return "not_leader";
   // A leader that is being removed never learns whether entries after its removal are committed.
   if (memberOf(core.configuration, core.id) === undefined) return "not_leader";
+  core.role.proposedAt = core.now;
   if (isBusy(core, core.role, data)) return "busy";
   const first: Position = { index: asIndex(core.log.lastIndex + 1), term: core.term };
   for (const item of data) {
@@ -110,6 +116,7 @@ export function onLeaderTick(core: Core, leader: Leader, stalledMs: number): voi
   onTransferTick(core, leader);
   if (core.now > leader.heartbeatAt + core.options.heartbeatMs) core.missedHeartbeats += 1;
   if (core.now >= leader.heartbeatAt) sendHeartbeats(core, leader);
+  resignFromSlowLink(core, leader, stalledMs);
 }
 
 /** When this leader last heard from a quorum. The leader itself counts as `now`. */

@@ -2,6 +2,7 @@
 import type { Millis } from "../../lib/clock.ts";
 import type { Entry } from "./entry.ts";
 import type { ConfirmedRead } from "./read-index.ts";
+import type { SlowLeaderEvent } from "./slow-leader.ts";
 import type { ClusterTime, HardState, Index, NodeId, SnapshotMeta, Term } from "./types.ts";
 
 /**
@@ -81,6 +82,11 @@ export type MessageBody =
    * to the sender. Leaders before 0.7.0 ignore it. There is no response.
    */
   | { readonly type: "timeoutNow" }
+  /**
+   * The leader has stepped down because its link is slow (slow-leader.ts). Releases before 0.11.0
+   * do not get it. There is no response.
+   */
+  | { readonly type: "resigned"; readonly members: readonly NodeId[]; readonly failures: number }
   /** The `leaderCommit` of AppendEntries alone. There is no response. */
   | { readonly type: "commit"; readonly commit: Index }
   /** The end of InstallSnapshot: the receiver's driver has stored and verified all chunks. */
@@ -99,8 +105,8 @@ export type Input =
   | { readonly type: "unreachable"; readonly peer: NodeId }
   /** A peer that was unreachable has contacted this node. */
   | { readonly type: "reachable"; readonly peer: NodeId }
-  /** A large message from the peer is still arriving. */
-  | { readonly type: "arriving"; readonly peer: NodeId }
+  /** A large message from the peer is still arriving. A request also has its age. */
+  | { readonly type: "arriving"; readonly peer: NodeId; readonly elapsedMs?: number | undefined }
   /** The leader of `term` has responded to a request for a read index. */
   | { readonly type: "readIndex"; readonly term: Term; readonly index: Index }
   /** A snapshot transfer has ended. */
@@ -159,6 +165,8 @@ export interface Ready {
   readonly snapshotsTo: readonly SnapshotTransfer[];
   /** The time of an extra tick, or null if the next regular tick is soon enough. */
   readonly tickAt: Millis | null;
+  /** Log this. While the leader stays, it repeats with each tick. */
+  readonly slowLeader: SlowLeaderEvent | null;
 }
 
 /** Identifies a snapshot transfer, so that the leader can ignore late reports of earlier ones. */

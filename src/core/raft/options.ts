@@ -40,6 +40,8 @@ export interface RaftOptions {
    * It must return false while the leader may run a release before 0.3.0, which rejects the flag.
    */
   readonly hasWatchers?: () => boolean;
+  /** Whether messages to the peer wait for the network, as opposed to its disk. */
+  readonly isCongested?: (peer: NodeId) => boolean;
   /** The interval between `tick` inputs. A much longer gap means that the process was paused. */
   readonly tickMs: number;
   /** Limits of one append message. It always holds at least one entry, however large. */

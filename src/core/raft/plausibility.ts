@@ -42,6 +42,7 @@ export function implausibleReason(core: Core, m: Message): string | null {
     case "preVoteResponse":
     case "recoveryRequest":
     case "timeoutNow":
+    case "resigned":
     case "higherTerm":
       return null;
     default:

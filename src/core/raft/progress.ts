@@ -51,6 +51,8 @@ export class Progress {
   nextIndex: Index;
   /** When the last response arrived. */
   heardAt: Millis;
+  /** Until when the writes that the follower forwards count as slow (congestion.ts). */
+  forwardsSlowlyUntil = 0;
   /** The newest read round that the follower has confirmed. */
   readAcked = 0;
   /** Whether the follower was in the quorum that confirmed the last read round. */
@@ -99,6 +101,11 @@ export class Progress {
     this.ackedIndex = asIndex(0);
     this.commitSent = asIndex(0);
     if (this.mode !== "snapshot") this.probeFrom(this.nextIndex);
+  }
+
+  /** Whether the follower has responded within an election timeout, and is not recovering. */
+  canVote(now: Millis, electionMs: number): boolean {
+    return now - this.heardAt < electionMs && this.recoveringAs === null;
   }
 
   /** Whether a message with entries may be sent now. `isExtra` lifts the limit on messages. */

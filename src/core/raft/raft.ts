@@ -6,6 +6,7 @@
 import { unreachable } from "../../lib/assert.ts";
 import { countOwnVote, onPreVoteResponse, onVoteResponse } from "./candidate.ts";
 import type { MemberChange } from "./change.ts";
+import { noteSlowForward } from "./congestion.ts";
 import { Core } from "./core.ts";
 import {
   finishRecovery,
@@ -15,6 +16,7 @@ import {
   onFollowerTick,
   onHeartbeat,
   onPreVote,
+  onResigned,
   onSnapshot,
   onTimeoutNow,
   onVote,
@@ -39,6 +41,7 @@ import type { Input, Message, Ready, ProposalRefusal, SnapshotSaved } from "./me
 import type { RaftOptions, SavedState } from "./options.ts";
 import { changeMembers, type ChangeRefusal, type ChangeAccepted } from "./reconfigure.ts";
 import type { Role } from "./role.ts";
+import { noteResignation } from "./slow-leader.ts";
 import { type RaftStatus, statusOf } from "./status.ts";
 import { onArriving } from "./takeover.ts";
 import { startTransfer, stepDown, type TransferRefusal } from "./transfer.ts";
@@ -98,6 +101,7 @@ export class Raft {
         if (core.role.kind === "leader") onReachable(core, core.role, input.peer);
         return;
       case "arriving":
+        noteSlowForward(core, input.peer, input.elapsedMs ?? 0);
         return onArriving(core, input.peer);
       case "readIndex":
         return onReadIndex(core, input.term, input.index);
@@ -188,6 +192,7 @@ export class Raft {
       readsLost: core.lostReads,
       snapshotsTo: core.snapshotsTo,
       tickAt: core.tickAt,
+      slowLeader: core.slowLeader,
     };
     core.outbox = [];
     core.outboxAfterPersist = [];
@@ -196,6 +201,7 @@ export class Raft {
     core.lostReads = [];
     core.snapshotsTo = [];
     core.tickAt = null;
+    core.slowLeader = null;
     return ready;
   }
 
@@ -243,6 +249,9 @@ export class Raft {
       core.reply(m.from, { type: "voteResponse", granted: false });
     } else if (m.type === "append" || m.type === "heartbeat" || m.type === "snapshot") {
       core.reply(m.from, { type: "higherTerm" });
+    } else if (m.type === "resigned") {
+      // The successor's request for a vote may have taken a faster link.
+      noteResignation(core, m);
     }
   }
 
@@ -264,6 +273,8 @@ export class Raft {
         return onSnapshot(core, m);
       case "timeoutNow":
         return onTimeoutNow(core, m);
+      case "resigned":
+        return onResigned(core, m);
       case "appended":
       case "appendedNonVoting":
         if (role.kind === "leader") onAppended(core, role, m);

@@ -57,9 +57,12 @@ export function advanceTransfer(core: Core, leader: Leader): void {
   core.send(transfer.target, { type: "timeoutNow" });
 }
 
-/** Stops leading at once, and asks the voter with the longest log to campaign. */
-export function stepDown(core: Core, leader: Leader): void {
-  const target = mostUpToDate(core, leader);
+/** Stops leading at once, and asks a voter to campaign: by default, that with the longest log. */
+export function stepDown(
+  core: Core,
+  leader: Leader,
+  target: NodeId | null = mostUpToDate(core, leader),
+): void {
   if (target !== null) core.send(target, { type: "timeoutNow" });
   core.becomeFollower(core.term);
 }
@@ -77,8 +80,14 @@ function dropLease(leader: Leader): void {
  * Prefers voters in mode `replicate`, because a voter that has just stopped is being probed. Among
  * equal logs, the first to acknowledge has the shortest distance or the fastest disk.
  */
-function mostUpToDate(core: Core, leader: Leader): NodeId | null {
-  const eligible = [...leader.progress].filter(([id]) => canTakeOver(core, leader, id));
+export function mostUpToDate(
+  core: Core,
+  leader: Leader,
+  excluded: readonly NodeId[] = [],
+): NodeId | null {
+  const eligible = [...leader.progress].filter(
+    ([id]) => canTakeOver(core, leader, id) && !excluded.includes(id),
+  );
   const replicating = eligible.filter(([, { mode }]) => mode === "replicate");
   const [best] = (replicating.length > 0 ? replicating : eligible)
     .filter(([, { ackedIndex }]) => ackedIndex > 0)
@@ -89,26 +98,5 @@ function mostUpToDate(core: Core, leader: Leader): NodeId | null {
 function canTakeOver(core: Core, leader: Leader, id: NodeId): boolean {
   const progress = leader.progress.get(id);
   if (progress === undefined || !core.configuration.voters.includes(id)) return false;
-  const isResponsive = core.now - progress.heardAt < core.options.electionMs;
-  return isResponsive && progress.recoveringAs === null && progress.mode !== "snapshot";
-}
-
-/**
- * For how many election timeouts the leader's disk may lag before leadership is transferred. This
- * is longer than the lag that a snapshot or a burst of writes causes.
- */
-const SLOW_DISK_TIMEOUTS = 10;
-
-/**
- * Moves leadership away from a slow disk (§10.2.1 of the thesis). A quorum of the other voters can
- * commit, so clients do not wait for the leader's disk. But unwritten entries pile up in memory,
- * until the leader would refuse writes that the other nodes could handle.
- */
-export function transferFromSlowDisk(core: Core, leader: Leader): void {
-  const { now, options } = core;
-  const isBehind = core.diskLagsAt(now) && core.writingMs(now) >= options.heartbeatMs;
-  const timeoutMs = SLOW_DISK_TIMEOUTS * options.electionMs;
-  if (isBehind && now - leader.diskKeptUpAt < timeoutMs) return;
-  leader.diskKeptUpAt = now;
-  if (isBehind) startTransfer(core, null);
+  return progress.canVote(core.now, core.options.electionMs) && progress.mode !== "snapshot";
 }

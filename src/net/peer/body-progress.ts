@@ -22,12 +22,13 @@ const BODY_STEP_BYTES = 16 * KIB;
 export function watchBodies(
   server: Server,
   { requestTimeoutMs, progressMs }: BodyLimits,
-  onArriving: (request: IncomingMessage) => void,
+  onArriving: (request: IncomingMessage, elapsedMs: number) => void,
 ): void {
   server.on("request", (request: IncomingMessage, response: ServerResponse) => {
     const { socket } = request;
     let seenBytes = socket.bytesRead;
-    let step = { bytes: seenBytes, at: performance.now() };
+    const startedAt = performance.now();
+    let step = { bytes: seenBytes, at: startedAt };
     const timer = setInterval(() => {
       if (request.complete || socket.destroyed) return clearInterval(timer);
       const { bytesRead } = socket;
@@ -38,7 +39,7 @@ export function watchBodies(
       if (bytesRead === seenBytes || response.headersSent) return;
       seenBytes = bytesRead;
       if (WANTS_PROGRESS_HEADER in request.headers) response.writeProcessing();
-      onArriving(request);
+      onArriving(request, now - startedAt);
     }, progressMs).unref();
     request.once("close", () => {
       if (request.complete) clearInterval(timer);

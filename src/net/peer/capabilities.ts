@@ -13,6 +13,8 @@ const HEADERS = {
   readConfirmation: "quorate-read-confirmation",
   /** The peer reports how much of a stream it has read: see PROGRESS. */
   progress: "quorate-reports-progress",
+  /** The Raft message `resigned`. */
+  resignation: "quorate-resignation",
 } as const;
 
 export type Capability = keyof typeof HEADERS;

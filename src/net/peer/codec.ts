@@ -8,6 +8,7 @@
 import { MalformedError } from "../../lib/bytes.ts";
 import { checked, mapped } from "../../lib/codec.ts";
 import { decodeEntryCopy, type Entry } from "../../core/raft/entry.ts";
+import { MEMBERS_MAX } from "../../core/raft/membership.ts";
 import type { Message, MessageOf } from "../../core/raft/message.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import { MESSAGES_BODY_BYTES_MAX, MESSAGES_COUNT_MAX } from "./protocol.ts";
@@ -48,6 +49,7 @@ const message = wire.variants({
   appendedNonVoting: fields({ term, matchIndex: index }),
   recoveryRequest: fields({ term, incarnation: wire.text }),
   timeoutNow: fields({ term }),
+  resigned: fields({ term, members: wire.list(wire.nodeId, MEMBERS_MAX), failures: uint }),
 });
 const messages = wire.checksummed(wire.list(wire.tuple(message), MESSAGES_COUNT_MAX));
 
@@ -65,6 +67,7 @@ function isLog(sent: Body<"append">): boolean {
 /** An upper bound for the encoded size of the message. */
 export function messageBytes(sent: Message): number {
   const fixed = 64;
+  if (sent.type === "resigned") return sent.members.reduce((sum, id) => sum + id.length + 5, fixed);
   if (sent.type !== "append") return fixed;
   return sent.entries.reduce((sum, { bytes }) => sum + bytes.length + 5, fixed);
 }

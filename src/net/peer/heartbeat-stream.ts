@@ -30,15 +30,22 @@ export interface HeartbeatStreamOptions extends OvertakingLimits {
 export const BACKLOG_BYTES = 16 * KIB;
 /** This stream is needed when queues are long, and a new one is then slow to open. */
 const TIMEOUT_FACTOR = 3;
+const URGENT_TYPES: ReadonlySet<Message["type"]> = new Set([
+  "preVote",
+  "preVoteResponse",
+  "vote",
+  "voteResponse",
+  "timeoutNow",
+  "resigned",
+]);
 
 export function isHeartbeat({ type }: Message): boolean {
   return type === "heartbeat" || type === "heartbeatResponse";
 }
 
+/** Whether a change of leader waits for this message. */
 export function isUrgent({ type }: Message): boolean {
-  return (
-    type === "preVote" || type === "preVoteResponse" || type === "vote" || type === "voteResponse"
-  );
+  return URGENT_TYPES.has(type);
 }
 
 export class HeartbeatStream {

@@ -151,6 +151,11 @@ export class HttpTransport {
     return this.#peers.get(peer)?.messages.retryNow() ?? false;
   }
 
+  /** Whether messages to the peer wait for the network. */
+  isCongested(peer: NodeId): boolean {
+    return this.#peers.get(peer)?.link.openStream?.isCongested ?? false;
+  }
+
   /** Sends a snapshot file, and cancels any other to this peer. Calls `done` once. */
   sendSnapshot(to: NodeId, snapshot: OutgoingSnapshot, done: (ok: boolean) => void): void {
     const peer = this.#peers.get(to);

@@ -125,8 +125,12 @@ export class MessageSender {
 
   /** Call it only once the connection is open: the peer may have restarted with another release. */
   #encode(batch: readonly Message[]): Uint8Array {
-    const readsTimes = this.#options.link.capabilities.has("clusterTime");
-    const body = encodeMessages(readsTimes ? batch : batch.map((m) => ({ ...m, time: undefined })));
+    const { capabilities } = this.#options.link;
+    const known = capabilities.has("resignation")
+      ? batch
+      : batch.filter(({ type }) => type !== "resigned");
+    const readsTimes = capabilities.has("clusterTime");
+    const body = encodeMessages(readsTimes ? known : known.map((m) => ({ ...m, time: undefined })));
     this.#bytes += body.length;
     return body;
   }

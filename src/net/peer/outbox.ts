@@ -37,6 +37,8 @@ export class Outbox {
     const bytes = messageBytes(message);
     assert(bytes <= MESSAGES_BODY_BYTES_MAX, "an append exceeds the body size limit");
     if (this.#supersede(message)) return;
+    // The peer would reject these appends, after they have taken the slow link for long.
+    if (message.type === "resigned") this.dropAppends();
     this.#queue.push(message);
     this.#bytes += bytes;
     while (this.#isOverLimit()) this.#drop();

@@ -52,7 +52,7 @@ export interface PeerServerOptions extends PeerRequestDeps {
   /** Called with the number of bytes that a node has sent on a stream. */
   readonly onReceived: (from: NodeId, bytes: number) => void;
   /** Called repeatedly while a member's message or snapshot chunk takes long to arrive. */
-  readonly onArriving: (from: NodeId) => void;
+  readonly onArriving: (from: NodeId, elapsedMs?: number) => void;
 }
 
 export interface PeerServerLimits extends BodyLimits {
@@ -96,10 +96,13 @@ export interface PeerServer {
 export function createPeerServer(options: PeerServerOptions): PeerServer {
   const { self, limits } = options;
   assert(isPlainName(self.cluster), "invalid cluster name");
-  const { app, listener, trust } = createServer(limits, options.requests, (request) => {
-    // Only members pass the admission to this route.
-    const sender = request.url === PEER_CALLS.snapshot.path ? checkSender(request.headers) : null;
-    if (sender !== null && "from" in sender) options.onArriving(sender.from);
+  const { app, listener, trust } = createServer(limits, options.requests, (request, ms) => {
+    // Only members pass the admission to these routes.
+    const isBulk = [PEER_CALLS.snapshot, PEER_CALLS.forward].some(
+      ({ path }) => path === request.url,
+    );
+    const sender = isBulk ? checkSender(request.headers) : null;
+    if (sender !== null && "from" in sender) options.onArriving(sender.from, ms);
   });
   app.decorateRequest(SENDER, null);
   app.addHook("onRequest", (request, reply, done) => {
@@ -166,7 +169,7 @@ export function createJoiningServer(
 function createServer(
   limits: PeerServerLimits,
   requests: RequestLayer,
-  onArriving: (request: IncomingMessage) => void = () => {},
+  onArriving: (request: IncomingMessage, elapsedMs: number) => void = () => {},
 ) {
   const app = Fastify({
     logger: false,

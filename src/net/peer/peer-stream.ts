@@ -76,6 +76,8 @@ export class PeerStream {
   #pinged = 0;
   #read = 0;
   #pingedAt = Number.NEGATIVE_INFINITY;
+  /** The pings that await their response. */
+  #pendingPings = 0;
   /** Set while a sender waits for room in the window. */
   #window: PromiseWithResolvers<void> | null = null;
   /** Whether this node is closing the stream. */
@@ -114,6 +116,11 @@ export class PeerStream {
     return this.#written - this.#read;
   }
 
+  /** Whether the window is full, or a ping has not reached the peer before the next was sent. */
+  get isCongested(): boolean {
+    return this.#window !== null || this.#pendingPings > 1;
+  }
+
   /** Sends messages. Returns null if more can be sent, or else a promise to wait for first. */
   send(body: Uint8Array): Promise<void> | null {
     this.sendWithoutPing(body);
@@ -150,8 +157,10 @@ export class PeerStream {
     const end = this.#written;
     this.#pinged = end;
     this.#pingedAt = sentAt;
+    this.#pendingPings += 1;
     try {
       await response;
+      this.#pendingPings -= 1;
       this.#onProgress(end);
       const now = performance.now();
       roundTrips?.observe(now, now - sentAt);

@@ -46,7 +46,8 @@ export class Member {
     const bootstrap = initialConfiguration(new Map(ids.map((each) => [each, `http://${each}`])));
     const config = { ...TIMING, name: id, leaseDrift: null } as unknown as Config;
     const options = { ...raftOptions(config, bootstrap), leaseMs: 0, logBytesMax: 2 ** 30 };
-    this.raft = new Raft({ ...options, random: new Prng(id) }, emptySavedState, now());
+    const isCongested = (peer: NodeId): boolean => this.transport.isCongested(peer);
+    this.raft = new Raft({ ...options, isCongested, random: new Prng(id) }, emptySavedState, now());
     const { transport, onUnreachable } = lab.transport({
       self: identityOf(id),
       limits: transportLimits(TIMING),
@@ -124,7 +125,8 @@ export async function startCluster(size: number, linkOf: Topology): Promise<Narr
   const members = ids.map((id) => new Member(id, ids, lab));
   const ports: number[] = [];
   for (const member of members) {
-    const onArriving = (peer: NodeId): void => member.step({ type: "arriving", peer });
+    const onArriving = (peer: NodeId, elapsedMs?: number): void =>
+      member.step({ type: "arriving", peer, elapsedMs });
     // The timeout of an idle socket runs on the real clock.
     const limits = { headersTimeoutMs: LONG_TIMEOUT_MS };
     const { id, handlers } = member;

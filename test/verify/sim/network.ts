@@ -50,6 +50,8 @@ const SNAPSHOT_TIMEOUT_MS = 500;
 const SNAPSHOT_TRIES = 3;
 const SNAPSHOT_REPEATS_MAX = 8;
 const MINUTE_MS = 60_000;
+/** With this delay, a real stream always has two pings on their way. */
+const CONGESTED_MS = 1_000;
 const SMALL_CALL: Payload = { bytes: 100, lane: "responses" };
 
 export class SimNetwork {
@@ -165,6 +167,10 @@ export class SimNetwork {
       if (this.overtakes(message))
         this.deliver(source.id, to, arrive, { payload: { bytes, lane: "heartbeats" } });
     }
+  }
+
+  isCongested(from: NodeId, to: NodeId): boolean {
+    return this.reportsCongestion && (this.links?.backlog(from, to).ms ?? 0) >= CONGESTED_MS;
   }
 
   private overtakes(message: Message): boolean {

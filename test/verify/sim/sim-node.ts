@@ -197,7 +197,13 @@ export class SimNode {
         this.run(generation, () => this.life?.node.enqueue({ type: "unreachable", peer })),
     });
     const options = {
-      raft: { ...raftOptions(deps.options), id: this.id, bootstrap: this.bootstrap, leaseMs },
+      raft: {
+        ...raftOptions(deps.options),
+        id: this.id,
+        bootstrap: this.bootstrap,
+        leaseMs,
+        isCongested: (peer: NodeId) => deps.network.isCongested(this.id, peer),
+      },
       random: new Prng(`${deps.seed}/raft/${this.id}/${generation}`),
       snapshots: {
         entries: deps.options.snapshotEntries,
@@ -214,6 +220,9 @@ export class SimNode {
       machine: store,
       beforeProposal: deps.wallClock && wallClockLogger(store, () => deps.wallClock(this)),
       onConfiguration: () => {},
+      onSlowLeader: ({ cause, successor }) => {
+        if (successor !== null) this.trace(`${this.id} slow ${cause}, hands over to ${successor}`);
+      },
       onChange: (now: RaftStatus, before: RaftStatus) => this.onChange(now, before),
       onSnapshot: (event: SnapshotEvent) => {
         this.trace(`${this.id} snapshot ${JSON.stringify(event)}`);

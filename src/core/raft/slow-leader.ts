@@ -1,0 +1,133 @@
+/**
+ * Moves leadership away from a slow disk or a slow link (docs/DESIGN-NOTES.md#slow-leaders).
+ *
+ * A leader cannot tell whether only its own link is slow, so it lets another member try. It
+ * *resigns*: it steps down, and tells the voters which leaders have done so in a row. Once every
+ * majority contains one of those, no majority is faster, and the leader stays.
+ */
+import { timeoutsFor } from "../../lib/timeouts.ts";
+import { type SlowLink, slowLinkOf, trackCongestion } from "./congestion.ts";
+import type { Core } from "./core.ts";
+import type { MessageOf } from "./message.ts";
+import { isQuorum } from "./quorum.ts";
+import type { Leader } from "./role.ts";
+import { mostUpToDate, startTransfer, stepDown } from "./transfer.ts";
+import type { NodeId, Term } from "./types.ts";
+
+/** An event for the operator's log. */
+export interface SlowLeaderEvent {
+  readonly cause: "disk" | SlowLink;
+  /** Null if the leader stays. */
+  readonly successor: NodeId | null;
+}
+
+/** The leaders that have resigned in a row. */
+interface Series {
+  readonly members: readonly NodeId[];
+  /** How many series before this one have found no faster leader. */
+  readonly failures: number;
+}
+
+/** The latest resignation that a node knows of. */
+export interface Resignation extends Series {
+  readonly term: Term;
+  readonly at: number;
+}
+
+/**
+ * For how many election timeouts the leader's disk may lag before leadership is transferred. This
+ * is longer than the lag that a snapshot or a burst of writes causes.
+ */
+const SLOW_DISK_TIMEOUTS = 10;
+/** For how many election timeouts the members of a series let the others campaign. */
+const ABSTENTION_TIMEOUTS = 10;
+/** The backoff after a failed series starts at two minutes, and doubles this often. */
+const BACKOFF_DOUBLINGS_MAX = 5;
+
+/**
+ * Moves leadership away from a slow disk (§10.2.1 of the thesis). A quorum of the other voters can
+ * commit, so clients do not wait for the leader's disk. But unwritten entries pile up in memory,
+ * until the leader would refuse writes that the other nodes could handle.
+ */
+export function transferFromSlowDisk(core: Core, leader: Leader): void {
+  const { now, options } = core;
+  const isBehind = core.diskLagsAt(now) && core.writingMs(now) >= options.heartbeatMs;
+  const timeoutMs = SLOW_DISK_TIMEOUTS * options.electionMs;
+  if (isBehind && now - leader.diskKeptUpAt < timeoutMs) return;
+  leader.diskKeptUpAt = now;
+  if (!isBehind) return;
+  const started = startTransfer(core, null);
+  if (typeof started !== "string") core.slowLeader = { cause: "disk", successor: started.target };
+}
+
+/**
+ * A transfer would wait for the backlog, so the leader steps down instead. The successor replaces
+ * the entries that it lacks, and none of those is committed.
+ */
+export function resignFromSlowLink(core: Core, leader: Leader, stalledMs: number): void {
+  trackCongestion(core, leader, stalledMs);
+  if (leader.congestion === null) return endSeriesIfResolved(core, leader);
+  const cause = slowLinkOf(core, leader, leader.congestion);
+  if (cause === null) return;
+  leader.lateAt = core.now;
+  const series = seriesWithSelf(core);
+  const successor = successorOutside(core, leader, series.members);
+  core.slowLeader = { cause, successor };
+  if (successor === null) return;
+  core.resignation = { ...series, term: core.term, at: core.now };
+  for (const id of core.otherVoters) core.send(id, { type: "resigned", ...series });
+  stepDown(core, leader, successor);
+}
+
+export function noteResignation(core: Core, m: MessageOf<"resigned">): void {
+  const { members, failures, term } = m;
+  // The copy on the main stream arrives behind the backlog.
+  if (term <= (core.resignation?.term ?? 0) || term < core.log.lastTerm) return;
+  core.resignation = { members, failures, term, at: core.now };
+}
+
+/** A leader that has resigned has the longest log, so it would win the next election. */
+export function abstainsFromCampaign(core: Core): boolean {
+  const { resignation, options, electionTimer, commitTimer } = core;
+  if (resignation === null || !resignation.members.includes(core.id)) return false;
+  if (core.log.lastTerm > resignation.term) return false;
+  const extensionMs = ABSTENTION_TIMEOUTS * options.electionMs + commitTimer.equalDiskMs;
+  return core.now - resignation.at < electionTimer.timeoutMs(extensionMs);
+}
+
+/**
+ * If a member of the series is the next leader, the others could not elect one of their own. They
+ * then count as tried, because each further attempt would leave the cluster without a leader.
+ */
+export function noteElected(core: Core): void {
+  const { resignation } = core;
+  if (resignation === null || !resignation.members.includes(core.id)) return;
+  if (core.log.lastTerm > resignation.term) return;
+  core.resignation = { ...resignation, members: core.otherVoters };
+}
+
+/** An overload that comes in bursts must not start a series with each of them. */
+function endSeriesIfResolved(core: Core, { lateAt, startedAt }: Leader): void {
+  if (core.resignation === null) return;
+  const { silenceMs, absenceMs } = timeoutsFor(core.options.electionMs);
+  const resolvedAt = lateAt === null ? startedAt + silenceMs : lateAt + absenceMs;
+  if (core.now >= resolvedAt) core.resignation = null;
+}
+
+/** Links can recover unnoticed, so a new series starts after a backoff. */
+function seriesWithSelf({ id, now, options, resignation, otherVoters }: Core): Series {
+  if (resignation === null) return { members: [id], failures: 0 };
+  const { members, failures, at } = resignation;
+  const backoffMs = 2 * timeoutsFor(options.electionMs).absenceMs * 2 ** failures;
+  if (now - at >= backoffMs)
+    return { members: [id], failures: Math.min(failures + 1, BACKOFF_DOUBLINGS_MAX) };
+  return { members: [...otherVoters.filter((voter) => members.includes(voter)), id], failures };
+}
+
+/** Returns null unless the remaining voters can elect the successor by themselves. */
+function successorOutside(core: Core, leader: Leader, tried: readonly NodeId[]): NodeId | null {
+  const remains = (id: NodeId): boolean =>
+    !tried.includes(id) &&
+    leader.progress.get(id)?.canVote(core.now, core.options.electionMs) === true;
+  return isQuorum(core.configuration, remains) ? mostUpToDate(core, leader, tried) : null;
+}
