@@ -42,6 +42,7 @@ import { openAuditLog } from "./audit-log.ts";
 import type { Context } from "./context.ts";
 import { beginRecovery, endRecovery, reportOpenedData } from "./damage.ts";
 import { openPeerRegistry, recordMembership } from "./member-records.ts";
+import { trackDrawnId } from "./members/cluster-id.ts";
 import type { NodeComponents } from "./components.ts";
 import { createPeerTransport, type PeerEvents } from "./peer-transport.ts";
 import {
@@ -112,6 +113,7 @@ export async function openNode(
   headroom = opened.headroom;
   self.setIdentity(identity);
   self.start = opened.start;
+  self.readDrawnId = trackDrawnId({ self, store, opened });
   reportOpenedData({ damage, self, opened, peerRegistry }, config, log);
   self.peerUrl = ownPeerUrl(self, opened.node.currentMembers().configuration, config);
   const loaded = { disk, self, peerRegistry, transport, peers, opened, store, leaders };

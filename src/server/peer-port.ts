@@ -92,8 +92,8 @@ function peerServer(parts: NodeComponents, context: Context, activation: Activat
       if (isRunning()) node.enqueue({ type: "arriving", peer, elapsedMs });
     },
     limits: { ...peerServerLimits(config.electionMs), connectionsMax: connections.peers },
-    onForeignCluster: throttled((cluster) =>
-      log.error(withFlagsOf(config, clusterMismatchMessage(cluster, node.status()))),
+    onForeignCluster: throttled((mismatch) =>
+      log.error(withFlagsOf(config, clusterMismatchMessage(mismatch, node.status()))),
     ),
   });
 }

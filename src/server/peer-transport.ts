@@ -16,7 +16,10 @@ const ADVICE: Partial<Readonly<Record<RefusalCode, string>>> = {
   // Both nodes log this, because neither can tell which cluster is the newer one.
   CLUSTER_MISMATCH: "one side was recreated without the other, or restored from another backup",
   NAME_IN_USE: "stop the other process; if it has exited, this node will be admitted soon",
-  WRONG_INCARNATION: "stop the other process; if it is gone, remove this member and join it again",
+  // Without drawn ids, this is also the refusal of a cluster that was founded separately.
+  WRONG_INCARNATION:
+    "stop the other process. If it is gone, keep this data directory: it may have the only copy " +
+    "of the data. Join again with an empty one only if the other members serve your keys",
 };
 
 /** Events caused by peer responses. The node subscribes before it sets any peer address. */

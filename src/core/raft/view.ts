@@ -6,7 +6,7 @@ import type { Role } from "./role.ts";
 
 type LogView = Pick<
   RaftLog,
-  "applied" | "bytes" | "entryAt" | "hasUnappliedCommand" | "lastIndex" | "lastTerm"
+  "applied" | "bytes" | "committed" | "entryAt" | "hasUnappliedCommand" | "lastIndex" | "lastTerm"
 >;
 
 type CoreFields = "clusterTime" | "isRolledBack" | "recovering" | "snapshot" | "term";

@@ -12,7 +12,10 @@ import { FORMAT_HEADER, parseFormatHeader, PROTOCOL_VERSION } from "./protocol.t
 
 /** A node, as it describes itself to others. */
 export interface Identity {
+  /** The founding id, which all clusters with the same settings share. */
   readonly cluster: string;
+  /** The random id of the cluster. Null until the node knows that it is committed. */
+  readonly drawnId?: string | null;
   readonly id: NodeId;
   /** The random id of the data directory. A new id shows that the node has lost its data. */
   readonly incarnation: string;
@@ -90,6 +93,8 @@ export interface Admission {
 }
 
 const RECOVERING = "doubt";
+/** Releases before 0.11.0 neither send nor read this header. */
+export const DRAWN_ID_HEADER = "quorate-drawn-id";
 
 type Headers = Readonly<Record<string, string | string[] | undefined>>;
 
@@ -109,6 +114,7 @@ export function identityHeaders(
   return {
     ...(toEpoch !== null && { "quorate-to-life": String(toEpoch) }),
     ...(self.format !== undefined && { [FORMAT_HEADER]: String(self.format) }),
+    ...(self.drawnId && { [DRAWN_ID_HEADER]: self.drawnId }),
     "quorate-life": String(self.epoch),
     "quorate-protocol": PROTOCOL_VERSION,
     "quorate-cluster": self.cluster,
@@ -173,6 +179,11 @@ function checkReceiver(self: Identity, headers: Headers): Refusal | null {
     const text = `belongs to another cluster than ${cluster}`;
     return { code: "CLUSTER_MISMATCH", text };
   }
+  const drawnId = drawnIdIn(headers);
+  if (areSeparate(self, { drawnId })) {
+    const text = `belongs to another cluster than ${drawnId}, namely ${self.drawnId}`;
+    return { code: "CLUSTER_MISMATCH", text };
+  }
   const to = header(headers, "quorate-to");
   if (to !== self.id) return { code: "NOT_ME", text: `is ${self.id}, not ${to}` };
   const toEpoch = headers["quorate-to-life"];
@@ -199,14 +210,37 @@ function readSender(headers: Headers): Sender | Refusal {
     return { code: "BAD_HEADERS", text: "received no valid sender identity" };
   }
   const format = FORMAT_HEADER in headers && { format: parseFormatHeader(headers) };
-  return { from, incarnation, since, start, epoch, peerUrl, ...format };
+  const drawnId = DRAWN_ID_HEADER in headers && { drawnId: drawnIdIn(headers) };
+  return { from, incarnation, since, start, epoch, peerUrl, ...format, ...drawnId };
 }
 
-/** The sender's cluster, if it is a different cluster that addresses this node as its member. */
-export function foreignClusterOf(self: Identity, headers: Headers): string | null {
+/** The drawn id in the headers of a request or a response, or null if there is no valid one. */
+export function drawnIdIn(headers: Headers): string | null {
+  const drawnId = header(headers, DRAWN_ID_HEADER);
+  return isPlainName(drawnId) ? drawnId : null;
+}
+
+/** Whether two nodes are known to be in clusters that were founded separately. */
+export function areSeparate(
+  { drawnId: one = null }: Pick<Identity, "drawnId">,
+  { drawnId: other = null }: Pick<Identity, "drawnId">,
+): boolean {
+  return one !== null && other !== null && one !== other;
+}
+
+/** The ids by which two clusters differ. */
+export interface ClusterMismatch {
+  readonly own: string;
+  readonly foreign: string;
+}
+
+/** Returns null unless a node of another cluster addresses this node as its member. */
+export function clusterMismatchOf(self: Identity, headers: Headers): ClusterMismatch | null {
   const cluster = header(headers, "quorate-cluster");
-  const isAddressedHere = header(headers, "quorate-to") === self.id;
-  return isAddressedHere && isPlainName(cluster) && cluster !== self.cluster ? cluster : null;
+  if (header(headers, "quorate-to") !== self.id || !isPlainName(cluster)) return null;
+  if (cluster !== self.cluster) return { own: self.cluster, foreign: cluster };
+  const [own, foreign] = [self.drawnId, drawnIdIn(headers)];
+  return own && foreign && own !== foreign ? { own, foreign } : null;
 }
 
 /** Returns the reason to reject the sender, or null if it is admitted. */

@@ -7,6 +7,8 @@ import { printable } from "../../lib/text.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import { type Capabilities, NO_CAPABILITIES, parseCapabilities } from "./capabilities.ts";
 import {
+  areSeparate,
+  drawnIdIn,
   type Identity,
   identityHeaders,
   isRefusalCode,
@@ -105,6 +107,8 @@ export class PeerLink {
   #capabilities: Capabilities = NO_CAPABILITIES;
   /** The identity that this node had when the stream was opened. */
   #streamIdentity: Pick<Identity, "incarnation" | "since"> | null = null;
+  /** The drawn id that the peer had when the stream was opened. */
+  #streamPeer: Pick<Identity, "drawnId"> = {};
   #refusal: RefusalCode | null = null;
   #format: number | null = null;
   /**
@@ -164,9 +168,11 @@ export class PeerLink {
    * The open stream. Null if there is none, or if this node's identity has changed since it opened.
    */
   get openStream(): PeerStream | null {
-    const { incarnation, since } = this.#options.self;
+    const { self } = this.#options;
     const known = this.#streamIdentity;
-    const isCurrent = known?.incarnation === incarnation && known.since === since;
+    const isSame = known?.incarnation === self.incarnation && known.since === self.since;
+    // The peer has admitted the stream without a comparison if this node had no drawn id yet.
+    const isCurrent = isSame && !areSeparate(self, this.#streamPeer);
     return isCurrent && this.#stream?.isClosed === false ? this.#stream : null;
   }
 
@@ -188,6 +194,7 @@ export class PeerLink {
     const { roundTrips } = this;
     this.#stream = new PeerStream({ socket, timeoutMs, reportsProgress, roundTrips, onLost });
     this.#streamIdentity = { incarnation, since };
+    this.#streamPeer = { drawnId: drawnIdIn(granted) };
     return this.#stream;
   }
 

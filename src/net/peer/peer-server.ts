@@ -22,9 +22,10 @@ import { claim } from "./call-schemas.ts";
 import {
   type Admission,
   checkAddress,
-  foreignClusterOf,
   checkMember,
   checkSender,
+  type ClusterMismatch,
+  clusterMismatchOf,
   pendingRefusal,
   type Identity,
   type Refusal,
@@ -46,12 +47,12 @@ export interface PeerServerOptions extends PeerRequestDeps {
   /** The newest command format that this node can read. See FORMAT_HEADER. */
   readonly format: number;
   /** Called when nodes of another cluster believe that this node is their member. */
-  readonly onForeignCluster: (cluster: string) => void;
+  readonly onForeignCluster: (mismatch: ClusterMismatch) => void;
   /** Called when a node has opened a stream. */
   readonly onStream?: (from: NodeId) => void;
   /** Called with the number of bytes that a node has sent on a stream. */
   readonly onReceived: (from: NodeId, bytes: number) => void;
-  /** Called repeatedly while a member's message or snapshot chunk takes long to arrive. */
+  /** Called repeatedly while a member's message or request takes long to arrive. */
   readonly onArriving: (from: NodeId, elapsedMs?: number) => void;
 }
 
@@ -83,6 +84,8 @@ export function peerServerLimits(electionMs: number): PeerServerLimits {
 /** The request property that holds its Sender. */
 const SENDER = "sender";
 const OPEN_TO = new Map(ALL_CALLS.map(([, { path, openTo }]) => [path, openTo]));
+/** The routes with large bodies. Only members pass the admission to them. */
+const BULK_PATHS = new Set<unknown>([PEER_CALLS.snapshot.path, PEER_CALLS.forward.path]);
 /** The interval between timeout checks. Node's default of 30 s is too long. */
 const CHECK_MS = 2_500;
 
@@ -97,11 +100,7 @@ export function createPeerServer(options: PeerServerOptions): PeerServer {
   const { self, limits } = options;
   assert(isPlainName(self.cluster), "invalid cluster name");
   const { app, listener, trust } = createServer(limits, options.requests, (request, ms) => {
-    // Only members pass the admission to these routes.
-    const isBulk = [PEER_CALLS.snapshot, PEER_CALLS.forward].some(
-      ({ path }) => path === request.url,
-    );
-    const sender = isBulk ? checkSender(request.headers) : null;
+    const sender = BULK_PATHS.has(request.url) ? checkSender(request.headers) : null;
     if (sender !== null && "from" in sender) options.onArriving(sender.from, ms);
   });
   app.decorateRequest(SENDER, null);
@@ -240,8 +239,8 @@ function admit(
   if (closed !== null) return closed;
   const sender = checkAddress(options.self, request.headers);
   if ("code" in sender) {
-    const cluster = foreignClusterOf(options.self, request.headers);
-    if (cluster !== null) options.onForeignCluster(cluster);
+    const mismatch = clusterMismatchOf(options.self, request.headers);
+    if (mismatch !== null) options.onForeignCluster(mismatch);
     return sender;
   }
   const forged = checkCertificate(request.raw.socket, sender, options);

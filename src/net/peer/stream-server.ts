@@ -7,7 +7,14 @@ import { ServerResponse } from "node:http";
 import type { NodeId } from "../../core/raft/types.ts";
 import { CAPABILITY_HEADERS } from "./capabilities.ts";
 import { type Frame, FrameReader, progressBody, writeFrame } from "./frames.ts";
-import { type Admission, checkMember, type Sender } from "./identity.ts";
+import {
+  type Admission,
+  areSeparate,
+  checkMember,
+  DRAWN_ID_HEADER,
+  type Identity,
+  type Sender,
+} from "./identity.ts";
 import { type PeerRequestDeps, SERVED_CALLS, serveRequest } from "./peer-requests.ts";
 import {
   HANDLED,
@@ -21,6 +28,7 @@ import {
 } from "./protocol.ts";
 
 export interface StreamServerOptions extends PeerRequestDeps {
+  readonly self: Pick<Identity, "drawnId">;
   readonly admission: Admission;
   readonly format: number;
   /** A stream that is idle for this long is closed, so that a cut link delivers no late write. */
@@ -86,8 +94,10 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     const sender = options.senderOf(request);
     reply.hijack();
     reply.raw.detachSocket(socket);
+    const { drawnId } = options.self;
     socket.write(
       `HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\n${CAPABILITY_HEADERS}` +
+        (drawnId ? `${DRAWN_ID_HEADER}: ${drawnId}\r\n` : "") +
         `upgrade: ${STREAM_PROTOCOL}\r\n${FORMAT_HEADER}: ${options.format}\r\n\r\n`,
     );
     const stream = new ServedStream(socket, sender, options);
@@ -142,11 +152,12 @@ class ServedStream {
   }
 
   #onData(chunk: Buffer): void {
-    const { admission } = this.#options;
+    const { self, admission } = this.#options;
     try {
       this.#options.onReceived(this.#sender.from, chunk.length);
-      // Membership is checked for each chunk, because a member can be removed mid-stream.
-      const isAdmitted = checkMember(this.#sender, admission) === null;
+      // Mid-stream, a member can be removed, and this node can learn the id of its cluster.
+      const isAdmitted =
+        !areSeparate(self, this.#sender) && checkMember(this.#sender, admission) === null;
       this.#readBytes += chunk.length;
       for (const frame of this.#frames.read(chunk)) {
         this.#hasFrameSinceReport = true;

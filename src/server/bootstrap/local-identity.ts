@@ -48,6 +48,8 @@ export class LocalIdentity implements NodeIdentity {
   /** The sequence number of this start, or 0 until the log is open. */
   start = 0;
   readonly format = FORMAT;
+  /** The source of `drawnId`, which is set when the log is open. */
+  readDrawnId: () => string | null = () => null;
   #identity: NodeIdentity;
   /** Pending changes, written one at a time. The first is in flight. */
   readonly #changes: Change[] = [];
@@ -59,6 +61,10 @@ export class LocalIdentity implements NodeIdentity {
 
   get cluster(): string {
     return this.#identity.cluster;
+  }
+
+  get drawnId(): string | null {
+    return this.readDrawnId();
   }
 
   get id(): NodeId {

@@ -1,9 +1,13 @@
 /**
- * The cluster id shown to clients. Nodes identify their cluster by a founding id, which is derived
- * from the founders' addresses because it is needed before the first election. A cluster recreated
- * at the same addresses has the same founding id. The first leader therefore generates a random id
- * for clients, and writes it to the log.
+ * The drawn id of a cluster. Nodes identify their cluster by a founding id, which is derived from
+ * the founders' addresses because it is needed before the first election. A cluster recreated at
+ * the same addresses has the same founding id. The first leader therefore draws a random id, and
+ * writes it to the log. Clients see that id, and peers compare it.
  */
+import { decodeCommand } from "../../core/kv/commands/command.ts";
+import type { ClusterIds } from "../../core/kv/format.ts";
+import { asIndex } from "../../core/raft/types.ts";
+import { MalformedError } from "../../lib/bytes.ts";
 import { newClusterIds } from "../bootstrap/cluster-ids.ts";
 import type { NodeComponents } from "../components.ts";
 
@@ -18,4 +22,42 @@ export function publicClusterId({
   if (store.commands === 0 && newClusterIds(self).drawn !== self.cluster) return null;
   const ids = store.clusterIds;
   return ids?.founding === self.cluster ? ids.drawn : self.cluster;
+}
+
+type DrawnIdParts = Pick<NodeComponents, "self" | "store" | "opened">;
+
+/**
+ * Returns a function that reports the committed drawn id, or null if there is none. The store alone
+ * is not enough: it lacks the id before the log is replayed, and while a snapshot is loaded.
+ */
+export function trackDrawnId(parts: DrawnIdParts): () => string | null {
+  const { self, store } = parts;
+  let ids = store.clusterIds ?? idsInCommittedLog(parts);
+  return () => {
+    ids = store.clusterIds ?? ids;
+    return ids?.founding === self.cluster ? ids.drawn : null;
+  };
+}
+
+/** An entry that is not committed may have the id of a leader that has lost its term. */
+function idsInCommittedLog({ store, opened }: DrawnIdParts): ClusterIds | null {
+  const { log } = opened.raft.core;
+  for (let index = log.applied + 1; index <= log.committed; index++) {
+    const { kind, data } = log.entryAt(asIndex(index));
+    if (kind !== "command" || store.typeOf(data) !== "format") continue;
+    const ids = idsIn(data);
+    if (ids !== null) return ids;
+  }
+  return null;
+}
+
+function idsIn(data: Uint8Array): ClusterIds | null {
+  try {
+    const command = decodeCommand(data);
+    return command.type === "format" ? (command.clusterIds ?? null) : null;
+  } catch (error) {
+    // The replay reports a command of a newer release, with advice.
+    if (error instanceof MalformedError) return null;
+    throw error;
+  }
 }

@@ -50,6 +50,7 @@ export const IDENTITY_LINES = [
 export interface RunningServer {
   readonly app: FastifyInstance;
   readonly listener: Listener;
+  readonly self: Identity;
   readonly url: string;
   readonly port: number;
   readonly received: Message[];
@@ -92,12 +93,13 @@ export class Lab {
   async server(plan: ServerPlan = {}): Promise<RunningServer> {
     const received: Message[] = [];
     const mistaken: string[] = [];
+    const self = { ...identityOf(plan.id ?? n2), ...plan.self };
     const { app, listener } = createPeerServer({
       format: 2,
-      self: { ...identityOf(plan.id ?? n2), ...plan.self },
+      self,
       admission: { admit: () => "yes", ...plan.admission },
       handlers: { ...defaultHandlers(received), ...plan.handlers },
-      onForeignCluster: (cluster) => mistaken.push(cluster),
+      onForeignCluster: ({ foreign }) => mistaken.push(foreign),
       requests: plan.requests ?? testLayer(),
       onReceived: () => {},
       onArriving: plan.onArriving ?? (() => {}),
@@ -107,7 +109,7 @@ export class Lab {
     this.#closers.push(() => app.close());
     const port = await listener.listen({ host: "127.0.0.1", port: plan.port ?? 0 });
     const url = `http://127.0.0.1:${port}`;
-    const running: RunningServer = { app, listener, url, port, received, mistaken, posts: 0 };
+    const running: RunningServer = { app, listener, self, url, port, received, mistaken, posts: 0 };
     app.server.on("request", () => {
       running.posts += 1;
     });

@@ -58,9 +58,12 @@ test.each<[string, Case]>([
 
 test("when two clusters meet, only the one without a quorum is advised to join the other", () => {
   const messageOf = (leader: NodeId | null, voters: readonly NodeId[]) =>
-    clusterMismatchMessage("c2", { id: n1, leader, configuration: configurationOf({ voters }) });
+    clusterMismatchMessage(
+      { own: "c1", foreign: "c2" },
+      { id: n1, leader, configuration: configurationOf({ voters }) },
+    );
   const healthy = messageOf(n2, [n1, n2, n3]);
-  expect(healthy).toMatch(/different backup.*keep its data/);
+  expect(healthy).toMatch(/c2.*c1.*different backup.*keep its data/);
   expect(healthy).not.toMatch(/--join|remove/);
   for (const line of [messageOf(null, [n1, n2, n3]), messageOf(n1, [n1])]) {
     expect(line).toMatch(/different backup.*Only if.*move its data directory aside.*--join/);
