@@ -68,30 +68,24 @@ export class HeartbeatStream {
     this.#connection = options.link.connect(1);
   }
 
-  /** Copies the urgent messages, if they would wait on the main stream. */
-  overtake(main: PeerStream, messages: readonly Message[]): void {
-    const stream = this.#beside(main);
-    if (!this.#hasMovingBacklog(main) || stream === null) return;
-    const now = performance.now();
-    const isDue = now - this.#sentAt >= this.#options.intervalMs;
-    const copies = messages.filter((m) => isUrgent(m) || (isDue && isHeartbeat(m)));
-    if (copies.length === 0) return;
-    this.#sentAt = now;
-    void stream.send(this.#options.encode(copies));
-  }
-
   /**
-   * The peer closes an idle stream. So now and then this one takes a heartbeat in place of the main
-   * stream, which costs an idle node nothing. Returns whether it took the messages.
+   * Copies the urgent messages, if they would wait on the main stream. Otherwise it sends a ping now
+   * and then. That keeps the stream open, and reveals a dead one before it is needed.
    */
-  keepAlive(main: PeerStream, messages: readonly Message[]): boolean {
-    if (!messages.every(isHeartbeat) || main.unreadBytes >= BACKLOG_BYTES) return false;
+  overtake(main: PeerStream, messages: readonly Message[]): void {
+    const { intervalMs, keepAliveMs } = this.#options;
     const stream = this.#beside(main);
+    const hasBacklog = this.#hasMovingBacklog(main);
+    if (stream === null) return;
     const now = performance.now();
-    if (stream === null || now - this.#sentAt < this.#options.keepAliveMs) return false;
+    const idleMs = now - this.#sentAt;
+    const copies = hasBacklog
+      ? messages.filter((m) => isUrgent(m) || (idleMs >= intervalMs && isHeartbeat(m)))
+      : [];
+    if (copies.length === 0 && idleMs < keepAliveMs) return;
     this.#sentAt = now;
-    stream.sendWithoutPing(this.#options.encode(messages));
-    return true;
+    if (copies.length === 0) void stream.ping();
+    else void stream.send(this.#options.encode(copies));
   }
 
   async close(): Promise<void> {

@@ -74,7 +74,6 @@ export class MessageSender {
   send(messages: readonly Message[]): void {
     if (this.#isClosed) return;
     const stream = this.#options.link.openStream;
-    if (stream !== null && this.#heartbeats.keepAlive(stream, messages)) return;
     for (const message of messages) this.#outbox.push(message);
     this.#flush(stream);
     if (stream !== null) this.#heartbeats.overtake(stream, messages);

@@ -123,18 +123,13 @@ export class PeerStream {
 
   /** Sends messages. Returns null if more can be sent, or else a promise to wait for first. */
   send(body: Uint8Array): Promise<void> | null {
-    this.sendWithoutPing(body);
+    this.#write({ kind: MESSAGES_FRAME, id: 0, body });
     const sinceMs = performance.now() - this.#pingedAt;
     const isLate = sinceMs >= this.#options.timeoutMs / PINGS_PER_TIMEOUT;
-    if (isLate || this.#written - this.#pinged >= PING_BYTES) void this.#sendPing();
+    if (isLate || this.#written - this.#pinged >= PING_BYTES) void this.ping();
     if (this.unreadBytes < WINDOW_BYTES || this.isClosed) return null;
     this.#window ??= Promise.withResolvers();
     return this.#window.promise;
-  }
-
-  /** Sends messages whose loss need not be noticed. */
-  sendWithoutPing(body: Uint8Array): void {
-    this.#write({ kind: MESSAGES_FRAME, id: 0, body });
   }
 
   /** Resolves when all running calls have ended. */
@@ -148,7 +143,8 @@ export class PeerStream {
     this.#options.socket.destroy();
   }
 
-  async #sendPing(): Promise<void> {
+  /** Closes the stream unless the peer responds in time. */
+  async ping(): Promise<void> {
     const { reportsProgress, roundTrips, socket } = this.#options;
     const bytes = reportsProgress ? Math.min(this.unreadBytes, WINDOW_BYTES) : this.unreadBytes;
     const timeoutMs = transferTimeoutMs(this.#options.timeoutMs, bytes);

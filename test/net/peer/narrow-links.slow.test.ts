@@ -208,7 +208,7 @@ test.each([100 * KIB, COMMAND_BYTES])(
 );
 
 describe("the stream for heartbeats", () => {
-  test("is kept open by heartbeats that an idle cluster sends anyway", async () => {
+  test("is kept open by pings, which take no heartbeat from the main stream", async () => {
     const links = new Links(FAST, LAYOUTS["one link for all"]);
     await using cluster = await startCluster(2, links.topology);
     const { network, members } = cluster;
@@ -224,12 +224,33 @@ describe("the stream for heartbeats", () => {
       const before = counts();
       await network.run(peerServerLimits(TIMING.electionMs).headersTimeoutMs);
       const after = counts();
-      // The main stream carries two of the 50 heartbeats less, and no ping is added.
-      expect(after.messages - before.messages).toBe(48);
+      expect(after.messages - before.messages).toBe(50);
       expect(after.sent.map((bytes, at) => bytes > before.sent[at])).toEqual([true, true]);
-      expect(after.received).toEqual(before.received);
+      expect(after.received.map((bytes, at) => bytes > before.received[at])).toEqual([true, true]);
     }
   });
+
+  test.each(["idle", "busy"])(
+    "is replaced if it dies silently in a cluster that is %s",
+    async (load) => {
+      const links = new Links(TEN, LAYOUTS["the leader's uplink"]);
+      await using cluster = await startCluster(3, links.topology);
+      const { network, members } = cluster;
+      const [leader] = members;
+      const writer = setInterval(() => load === "busy" && leader.propose(new Uint8Array(100)), 20);
+      await network.run(5_000);
+      const byUse = network.connections.toSorted((a, b) => b.bytesWritten - a.bytesWritten);
+      // The four busiest connections are the main streams between the leader and its followers.
+      const spares = byUse.slice(4);
+      for (const socket of spares) socket.cork();
+      await network.run(7_000);
+      clearInterval(writer);
+      leader.propose(new Uint8Array(VALUE_BYTES));
+      await network.run(5_000);
+      expect(members.map(({ raft }) => raft.core.term)).toEqual([1, 1, 1]);
+      expect(members[1].committedBytes).toBeGreaterThanOrEqual(VALUE_BYTES);
+    },
+  );
 
   test("is opened again after its loss, which repeats no append", async () => {
     const links = new Links(TEN, LAYOUTS["the leader's uplink"]);
