@@ -10,6 +10,7 @@ import { PeerCallError } from "../net/peer/peer-link.ts";
 import type { Context } from "./context.ts";
 import { revealsDataLoss } from "./damage.ts";
 import type { NodeComponents } from "./components.ts";
+import { throttled } from "./process/throttle.ts";
 
 /** What the operator can do about a refusal. */
 const ADVICE: Partial<Readonly<Record<RefusalCode, string>>> = {
@@ -56,6 +57,9 @@ export function createPeerTransport(
     epochOf: (peer) => peers.get(peer)?.epoch ?? null,
     knownOf: (peer) => peerRegistry.get(peer),
     onUnreachable: (peer) => peerEvents.emit("unreachable", peer),
+    onSnapshotProblem: throttled((problem: string) =>
+      log.warn(`a member cannot catch up, because its snapshot keeps failing: ${problem}`),
+    ),
     onRefused: (peer, code, text) => {
       const advice = ADVICE[code] === undefined ? "" : `: ${ADVICE[code]}`;
       // A node with --allow-plain may still try the old http:// URL of a member that now uses TLS.

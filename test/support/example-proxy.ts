@@ -48,14 +48,23 @@ export async function startProxy(
   nodes: readonly string[],
   responseTimeout = "75s",
 ): Promise<ExampleProxy> {
-  const { example, args, settings } = PROXIES[name];
   const address = `127.0.0.1:${(await freePorts(1))[0]}`;
-  const text = readFileSync(join(EXAMPLES, example), "utf8")
+  const text = readFileSync(join(EXAMPLES, PROXIES[name].example), "utf8")
     .replace(/10\.0\.0\.(\d):4001/g, (_, number) => new URL(nodes[number - 1] ?? "").host)
     .replace(/(?<=(read_timeout|timeout server) )75s/, responseTimeout)
     .replace("listen 443 ssl", `listen ${address}`)
     .replace(/ssl_certificate.*;/g, "")
     .replace(/bind :443.*/, `bind ${address}`);
+  return runProxy(name, text, address);
+}
+
+/** Starts a proxy with this configuration, and waits until it responds at the address. */
+export async function runProxy(
+  name: ProxyName,
+  text: string,
+  address: string,
+): Promise<ExampleProxy> {
+  const { example, args, settings } = PROXIES[name];
   const folder = mkdtempSync(join(tmpdir(), "quorate-"));
   const file = join(folder, example);
   writeFileSync(file, settings(text, folder));

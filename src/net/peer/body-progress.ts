@@ -3,7 +3,7 @@
  * Node.js's timeout for the whole request does not fit.
  */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
-import { KIB, WANTS_PROGRESS_HEADER } from "./protocol.ts";
+import { KIB, WANTS_PROGRESS } from "./protocol.ts";
 
 export interface BodyLimits {
   /** The time for a body to arrive, or for each BODY_STEP_BYTES of a larger one. */
@@ -38,7 +38,7 @@ export function watchBodies(
         return void server.emit("clientError", timedOut(), socket);
       if (bytesRead === seenBytes || response.headersSent) return;
       seenBytes = bytesRead;
-      if (WANTS_PROGRESS_HEADER in request.headers) response.writeProcessing();
+      if (request.headers["te"] === WANTS_PROGRESS) response.writeProcessing();
       onArriving(request, now - startedAt);
     }, progressMs).unref();
     request.once("close", () => {

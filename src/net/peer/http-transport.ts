@@ -40,6 +40,8 @@ export interface TransportOptions {
   onUnreachable(peer: NodeId): void;
   /** Called when the peer rejects this node for a new reason. `text` is a log message. */
   onRefused(peer: NodeId, code: RefusalCode, text: string): void;
+  /** Called repeatedly while a snapshot keeps failing. The text begins with the peer's name. */
+  onSnapshotProblem?(problem: string): void;
 }
 
 export interface TransportLimits {
@@ -172,6 +174,7 @@ export class HttpTransport {
       random,
       chunkBytesMax: limits.snapshotChunkBytesMax,
       progressTimeoutMs: limits.snapshotProgressTimeoutMs,
+      onProblem: (problem) => this.#options.onSnapshotProblem?.(problem),
       done,
     });
     peer.snapshot = stream;

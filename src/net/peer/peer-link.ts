@@ -27,7 +27,7 @@ import {
   STREAM_PATH,
   STREAM_PROTOCOL,
   STREAMED_CALL_BYTES_MAX,
-  WANTS_PROGRESS_HEADER,
+  WANTS_PROGRESS,
 } from "./protocol.ts";
 
 /** A request to a peer has failed. */
@@ -239,7 +239,7 @@ export class PeerLink {
   /** Resolves to the body of a successful response. Rejects with PeerCallError. */
   async post(connection: Dispatcher, request: Omit<Post, "headers">): Promise<Uint8Array> {
     const reply = await this.#send(request.path, (identity) => {
-      const headers = { "content-type": MEDIA_TYPE, [WANTS_PROGRESS_HEADER]: "1", ...identity };
+      const headers = { "content-type": MEDIA_TYPE, te: WANTS_PROGRESS, ...identity };
       return post(connection, { ...request, headers, reset: this.#wasRejected });
     });
     return reply.body;

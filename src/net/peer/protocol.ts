@@ -22,8 +22,12 @@ export const REFUSED = 1;
  * releases before 0.10.0 ignore it.
  */
 export const PROGRESS = 2;
-/** A request with this header gets interim responses while its body arrives. */
-export const WANTS_PROGRESS_HEADER = "quorate-wants-progress";
+/**
+ * A request with this value in its header `TE` gets interim responses while its body arrives. HTTP
+ * proxies remove that header. That is the purpose, because nginx takes such a response for the
+ * final one.
+ */
+export const WANTS_PROGRESS = "quorate-progress";
 
 /**
  * The header with the newest command format that a node can read, sent in requests and responses.

@@ -40,6 +40,8 @@ export interface SnapshotStreamOptions {
    * bytes arrive.
    */
   readonly progressTimeoutMs: number;
+  /** Called with the cause whenever the transfer fails in a way that is likely to recur. */
+  onProblem(problem: string): void;
   /** Called once, with whether the peer has the whole file. */
   done(ok: boolean): void;
 }
@@ -80,7 +82,7 @@ export class SnapshotStream {
   }
 
   async #run(): Promise<boolean> {
-    const { snapshot, progressTimeoutMs } = this.#options;
+    const { link, snapshot, progressTimeoutMs } = this.#options;
     let offset = 0;
     let repeats = 0;
     let next = this.#read(offset);
@@ -95,7 +97,10 @@ export class SnapshotStream {
       if (reply?.type === "refused" && reply.reason === "no_space") await this.#waitForSpace();
       if (reply?.type !== "want") return false;
       if (reply.offset <= offset) repeats += 1;
-      if (repeats > REPEATS_MAX) return false;
+      if (repeats > REPEATS_MAX) {
+        this.#options.onProblem(`${link.peer}: it keeps asking for the same data`);
+        return false;
+      }
       offset = reply.offset;
       if (offset !== end && offset < snapshot.bytes) next = this.#read(offset);
     }
@@ -104,7 +109,8 @@ export class SnapshotStream {
 
   /** Delays the failure, because Raft starts the next transfer at once. */
   #waitForSpace(): Promise<void> {
-    const { random, progressTimeoutMs } = this.#options;
+    const { link, random, progressTimeoutMs } = this.#options;
+    this.#options.onProblem(`${link.peer}: its disk has no space for the snapshot`);
     const ms = progressTimeoutMs / ATTEMPTS;
     return new Backoff({ minMs: ms, maxMs: ms, random }).wait(this.#closing.signal);
   }
@@ -114,23 +120,24 @@ export class SnapshotStream {
     const { random, progressTimeoutMs } = this.#options;
     const attemptMs = Math.ceil(progressTimeoutMs / ATTEMPTS);
     const backoff = new Backoff({ minMs: BACKOFF_MIN_MS, maxMs: attemptMs, random });
-    for (;;) {
+    for (let attempt = 1; ; attempt++) {
       const leftMs = Math.ceil(giveUpAt - performance.now());
       if (leftMs <= 0 || this.#finished) return null;
       const reply = await this.#send(part, Math.min(attemptMs, leftMs));
-      if (reply !== null) return reply;
+      if (!(reply instanceof PeerCallError)) return reply;
+      if (attempt > 1 && !this.#finished) this.#options.onProblem(reply.message);
       await backoff.wait(this.#closing.signal);
     }
   }
 
-  async #send({ offset, data }: Part, timeoutMs: number): Promise<ChunkReply | null> {
+  async #send({ offset, data }: Part, timeoutMs: number): Promise<ChunkReply | PeerCallError> {
     const { link, snapshot } = this.#options;
     const { name, bytes } = snapshot;
     const request = { term: asTerm(snapshot.term), name, bytes, offset, data };
     try {
       return await link.call(this.#connection, { call: PEER_CALLS.snapshot, request, timeoutMs });
     } catch (error) {
-      if (error instanceof PeerCallError) return null;
+      if (error instanceof PeerCallError) return error;
       throw error;
     }
   }

@@ -170,7 +170,9 @@ export class Lab {
   transport(plan: TransportPlan = {}) {
     const onUnreachable = vi.fn<(peer: NodeId) => void>();
     const onRefused = vi.fn<TransportOptions["onRefused"]>();
+    const onSnapshotProblem = vi.fn<(problem: string) => void>();
     const transport = new HttpTransport({
+      onSnapshotProblem,
       self: plan.self ?? identityOf(n1),
       limits: {
         ...transportLimits({ heartbeatMs: LONG_TIMEOUT_MS / 10, electionMs: 500 }),
@@ -186,7 +188,7 @@ export class Lab {
       onRefused,
     });
     this.#closers.push(() => transport.close());
-    return { transport, onUnreachable, onRefused };
+    return { transport, onUnreachable, onRefused, onSnapshotProblem };
   }
 
   async close(): Promise<void> {

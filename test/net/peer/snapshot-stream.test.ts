@@ -35,7 +35,7 @@ class Receiver {
 
 function sender(url: string, limits = {}) {
   const reads: number[] = [];
-  const { transport } = lab.transport({
+  const { transport, onSnapshotProblem } = lab.transport({
     limits: { snapshotChunkBytesMax: CHUNK, snapshotProgressTimeoutMs: LONG_TIMEOUT_MS, ...limits },
     readAt: (_name, { offset, length }, done) => {
       reads.push(offset);
@@ -48,7 +48,7 @@ function sender(url: string, limits = {}) {
     transport.sendSnapshot(n2, what, done);
     return done;
   };
-  return { transport, send, reads };
+  return { transport, send, reads, onSnapshotProblem };
 }
 
 async function ended(done: ReturnType<ReturnType<typeof sender>["send"]>): Promise<unknown> {
@@ -190,8 +190,10 @@ describe("a snapshot transfer without progress", () => {
     onTestFinished(() => wait.mockRestore());
     const receiver = new Receiver();
     receiver.before = () => ({ type: "refused", reason: "no_space" });
-    const done = sender((await lab.server({ handlers: receiver })).url).send();
+    const { send, onSnapshotProblem } = sender((await lab.server({ handlers: receiver })).url);
+    const done = send();
     await until("the refusal arrives", () => wait.mock.calls.length + done.mock.calls.length > 0);
+    expect(onSnapshotProblem).toHaveBeenCalledWith(expect.stringMatching(/^n2: .* no space/));
     expect(done).not.toHaveBeenCalled();
     backoff.resolve();
     expect(await ended(done)).toEqual([[false]]);
@@ -227,8 +229,10 @@ describe("a snapshot transfer without progress", () => {
       return reply;
     };
     const server = await lab.server({ handlers: { snapshot: onSnapshotChunk } });
-    expect(await ended(sender(server.url).send())).toEqual([[false]]);
+    const { send, onSnapshotProblem } = sender(server.url);
+    expect(await ended(send())).toEqual([[false]]);
     expect(receiver.chunks.length).toBeLessThan(50);
+    expect(onSnapshotProblem).toHaveBeenCalledWith("n2: it keeps asking for the same data");
   });
 
   test("fails when the file is shorter than declared", async () => {
