@@ -4,6 +4,7 @@ import type { Log } from "../../src/server/process/log.ts";
 import {
   roleChangeMessage,
   SlowDisk,
+  slowLeaderLogger,
   snapshotMessage,
   statusMessage,
 } from "../../src/server/status-messages.ts";
@@ -75,4 +76,18 @@ test("warnings about slow fsyncs are throttled", () => {
   disk.onSync(251);
   disk.onSync(900);
   expect(lines).toEqual([expect.stringMatching(/an fsync took 251 ms/)]);
+});
+
+test("a slow leader warns of each handover with its cause, and seldom that it stays", () => {
+  const lines: string[] = [];
+  const report = slowLeaderLogger({ warn: (line) => lines.push(line) } as unknown as Log);
+  report({ cause: "disk", successor: "n2" as NodeId });
+  report({ cause: "uplink", successor: "n3" as NodeId });
+  report({ cause: "downlink", successor: null });
+  report({ cause: "downlink", successor: null });
+  expect(lines).toEqual([
+    expect.stringMatching(/disk .* over to n2$/),
+    expect.stringMatching(/network from this leader .* over to n3$/),
+    expect.stringMatching(/network to this leader .* add bandwidth$/),
+  ]);
 });

@@ -69,8 +69,8 @@ export class HeartbeatStream {
   }
 
   /**
-   * Copies the urgent messages, if they would wait on the main stream. Otherwise it sends a ping now
-   * and then. That keeps the stream open, and reveals a dead one before it is needed.
+   * Copies the urgent messages, if they would wait on the main stream. Otherwise it sends a ping
+   * now and then. That keeps the stream open, and reveals a dead one before it is needed.
    */
   overtake(main: PeerStream, messages: readonly Message[]): void {
     const { intervalMs, keepAliveMs } = this.#options;

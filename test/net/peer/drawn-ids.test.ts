@@ -16,7 +16,7 @@ async function connect(senderId, receiverId) {
   return { ...sender, self, server, admit };
 }
 
-test("a node of a separately founded cluster is refused before its incarnation is judged", async () => {
+test("a node of another cluster is refused before its incarnation is judged", async () => {
   const { transport, onRefused, server, admit } = await connect("aaaa", "bbbb");
   await expect(transport.calls.hello(n2, null, LONG_TIMEOUT_MS)).rejects.toMatchObject({
     refusal: "CLUSTER_MISMATCH",

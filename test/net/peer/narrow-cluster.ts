@@ -38,6 +38,8 @@ export class Member {
   snapshotBytes = 0;
   /** How often its transport has reported lost messages. */
   losses = 0;
+  /** The causes for which it has reported itself as a slow leader. */
+  readonly slowCauses = new Set<string>();
   /** A member that is down ignores all input. */
   isDown = false;
 
@@ -100,7 +102,8 @@ export class Member {
   }
 
   #drain(): void {
-    const { messages, messagesAfterPersist, write, committed } = this.raft.drain();
+    const { messages, messagesAfterPersist, write, committed, slowLeader } = this.raft.drain();
+    if (slowLeader !== null) this.slowCauses.add(slowLeader.cause);
     const all: readonly Message[] = [...messages, ...messagesAfterPersist];
     for (const [to, batch] of Map.groupBy(all, (m) => m.to)) this.transport.send(to, batch);
     for (const { kind, data } of committed)

@@ -21,6 +21,7 @@ import { capacity } from "./catalogue/capacity.ts";
 import { clusterTime } from "./catalogue/cluster-time.ts";
 import { sessions } from "./catalogue/sessions.ts";
 import { slowDisks } from "./catalogue/slow-disks.ts";
+import { slowLinks } from "./catalogue/slow-links.ts";
 import { snapshots } from "./catalogue/snapshots.ts";
 import { storage } from "./catalogue/storage.ts";
 import { streams } from "./catalogue/streams.ts";
@@ -36,6 +37,7 @@ import type { Mutation } from "./mutation.ts";
 export const catalogue: readonly Mutation[] = [
   ...elections,
   ...slowDisks,
+  ...slowLinks,
   ...liveness,
   ...replication,
   ...followerReads,

@@ -59,6 +59,14 @@ test.each(sized([5, 6, 33, 42], [5, 6, 33, 35, 42, 144, 266, 455]))(
   },
 );
 
+test.each(sized([1, 2, 3], [1, 2, 3, 4, 5, 6, 7, 8]))(
+  "link seed %i: a slow leader gives way only to a faster majority",
+  async (seed) => {
+    const run = await runScenario(scenarioOf(`links-${seed}`), { trace: false });
+    expect(run.kind === "failure" ? run.error : "").toBe("");
+  },
+);
+
 test("a seed always produces the same trace, and different seeds differ", async () => {
   const hashes = new Set();
   for (const seed of sized(["1"], ["1", "2", "17", "a seed can be any text"])) {

@@ -314,6 +314,14 @@ export const elections: readonly Mutation[] = [
     ],
   },
   {
+    id: "E21-id-waits-for-replay",
+    breaks: "A restarted node meets its peers before it knows the drawn id of its cluster.",
+    edits: [
+      { file: "src/server/members/cluster-id.ts", from: " ?? idsInCommittedLog(parts)", to: "" },
+    ],
+    tests: ["test/integration/separate-clusters.e2e.test.ts"],
+  },
+  {
     id: "E15-other-cluster-is-heard",
     breaks: "A node accepts messages from another cluster.",
     edits: [

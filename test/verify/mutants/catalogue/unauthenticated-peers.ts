@@ -2,7 +2,7 @@
 import type { Mutation } from "../mutation.ts";
 
 const plausible = "src/core/raft/plausibility.ts";
-const transfer = "src/core/raft/transfer.ts";
+const slowLeader = "src/core/raft/slow-leader.ts";
 const admission = "src/service/cluster/admission.ts";
 const proofs = "src/service/cluster/peer-verifier.ts";
 const recover = "src/server/offline/recover.ts";
@@ -174,11 +174,11 @@ export const unauthenticatedPeers: readonly Mutation[] = [
   {
     id: "E14-slow-disk-leads",
     breaks: "A leader whose disk is slower than all others keeps the leadership.",
-    edits: [{ file: transfer, from: "if (isBehind) startTransfer(core, null);", to: "" }],
+    edits: [{ file: slowLeader, from: "if (!isBehind) return;", to: "return;" }],
   },
   {
     id: "E14-leadership-goes-round",
     breaks: "A leader with a slow disk transfers leadership, though the other disks are as slow.",
-    edits: [{ file: transfer, from: "core.diskLagsAt(now) && ", to: "" }],
+    edits: [{ file: slowLeader, from: "core.diskLagsAt(now) && ", to: "" }],
   },
 ];

@@ -1,0 +1,80 @@
+/** A leader gives way to a majority with faster links. Raft and the real transport run together. */
+import { expect, test } from "vitest";
+import { type Member, type NarrowCluster, startCluster } from "./narrow-cluster.ts";
+import { LAYOUTS, Links } from "./narrow-layouts.ts";
+
+const SLOW = { mbits: 1, queueBytes: 16 * 1024 };
+const WRITE_INTERVAL_MS = 200;
+
+function leaderOf({ members }: NarrowCluster): Member | undefined {
+  return members.find(({ raft }) => raft.core.role.kind === "leader");
+}
+
+/** Writes at the leader, or at the last two members in turn. Returns a function that stops. */
+function keepWriting(cluster: NarrowCluster, bytes: number, isForwarded = false): () => void {
+  let count = 0;
+  const timer = setInterval(() => {
+    const leader = leaderOf(cluster);
+    const writer = isForwarded ? cluster.members.at(-1 - (count++ % 2)) : leader;
+    if (writer === leader) leader?.propose(new Uint8Array(bytes));
+    else if (leader !== undefined) void writer.forward(leader, new Uint8Array(bytes));
+  }, WRITE_INTERVAL_MS);
+  return () => clearInterval(timer);
+}
+
+test.each([
+  { cause: "uplink", size: 3, slow: 1, bytes: 20_000 },
+  { cause: "uplink", size: 5, slow: 2, bytes: 20_000 },
+  { cause: "downlink", size: 3, slow: 1, bytes: 100_000 },
+])("$slow of $size members with a slow $cause give way", async ({ cause, size, slow, bytes }) => {
+  const links = new Links(SLOW, (from, to) => {
+    const member = cause === "uplink" ? from : to;
+    return member < slow ? String(member) : null;
+  });
+  await using cluster = await startCluster(size, links.topology);
+  const { network, members } = cluster;
+  const stop = keepWriting(cluster, bytes, cause === "downlink");
+  const isReplaced = () => members.indexOf(leaderOf(cluster)) >= slow;
+  await network.run(35_000, isReplaced);
+  expect(isReplaced()).toBe(true);
+  expect([...members[0].slowCauses]).toEqual([cause]);
+  await network.run(1_000);
+  const leader = leaderOf(cluster);
+  const before = leader.committedBytes;
+  await network.run(10 * WRITE_INTERVAL_MS);
+  stop();
+  expect(leader.committedBytes - before).toBeGreaterThanOrEqual(9 * bytes);
+});
+
+test("among equally slow members, one leader resigns, and the next one stays", async () => {
+  const links = new Links(SLOW, (from) => String(from));
+  await using cluster = await startCluster(3, links.topology);
+  const stop = keepWriting(cluster, 20_000);
+  await cluster.network.run(60_000);
+  const leader = leaderOf(cluster);
+  const { term } = leader.raft.core;
+  expect(leader).not.toBe(cluster.members[0]);
+  expect([...leader.slowCauses]).toEqual(["uplink"]);
+  await cluster.network.run(60_000);
+  stop();
+  expect([leaderOf(cluster), leader.raft.core.term]).toEqual([leader, term]);
+});
+
+test("a leader stays if its link to a minority is slow", async () => {
+  const links = new Links(SLOW, (_from, to) => (to === 2 ? "down" : null));
+  await using cluster = await startCluster(3, links.topology);
+  const stop = keepWriting(cluster, 50_000);
+  await cluster.network.run(30_000);
+  stop();
+  const [{ raft, slowCauses }] = cluster.members;
+  expect([raft.core.term, slowCauses.size]).toEqual([1, 0]);
+});
+
+test("a leader stays if its backlog ends by itself", async () => {
+  const links = new Links(SLOW, LAYOUTS["the leader's uplink"]);
+  await using cluster = await startCluster(3, links.topology);
+  const [leader] = cluster.members;
+  for (let count = 0; count < 50; count++) leader.propose(new Uint8Array(20_000));
+  await cluster.network.run(20_000);
+  expect([leader.raft.core.term, leader.committedBytes]).toEqual([1, 1_000_000]);
+});
