@@ -28,7 +28,7 @@ import {
 } from "./protocol.ts";
 
 export interface StreamServerOptions extends PeerRequestDeps {
-  readonly self: Pick<Identity, "drawnId">;
+  readonly self: Identity;
   readonly admission: Admission;
   readonly format: number;
   /** A stream that is idle for this long is closed, so that a cut link delivers no late write. */

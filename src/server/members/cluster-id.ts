@@ -28,13 +28,13 @@ type DrawnIdParts = Pick<NodeComponents, "self" | "store" | "opened">;
 
 /**
  * Returns a function that reports the committed drawn id, or null if there is none. The store alone
- * is not enough: it lacks the id before the log is replayed, and while a snapshot is loaded.
+ * is not enough, because a node meets its peers before it has replayed its log.
  */
 export function trackDrawnId(parts: DrawnIdParts): () => string | null {
   const { self, store } = parts;
-  let ids = store.clusterIds ?? idsInCommittedLog(parts);
+  const idsAtStart = store.clusterIds ?? idsInCommittedLog(parts);
   return () => {
-    ids = store.clusterIds ?? ids;
+    const ids = store.clusterIds ?? idsAtStart;
     return ids?.founding === self.cluster ? ids.drawn : null;
   };
 }

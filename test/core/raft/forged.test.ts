@@ -36,6 +36,12 @@ function fuzzNode(seed: string): ReadonlySet<string> {
     if (implausibleReason(raft.core, message) === null)
       raft.step({ type: "message", message }, now as Millis);
   };
+  // Random messages seldom win an election.
+  if (random.chance(30)) {
+    receive({ type: "timeoutNow", from: n2, to: n1, term: raft.core.term });
+    raft.step({ type: "persisted", write: raft.drain().write.number }, now as Millis);
+    receive({ type: "voteResponse", from: n2, to: n1, term: raft.core.term, granted: true });
+  }
   for (let i = 0; i < 2_000; i++) {
     const { term, log } = raft.core;
     const from = random.pick([n2, n3]);
