@@ -36,8 +36,11 @@ function fuzzNode(seed: string): ReadonlySet<string> {
     if (implausibleReason(raft.core, message) === null)
       raft.step({ type: "message", message }, now as Millis);
   };
-  // Random messages seldom win an election.
-  if (random.chance(30)) {
+  // Random messages seldom let the election timer expire, and seldom win an election.
+  const start = random.pick(["follower", "follower", "precandidate", "leader"]);
+  while (start === "precandidate" && raft.core.role.kind !== start)
+    raft.step({ type: "tick" }, (now += 10) as Millis);
+  if (start === "leader") {
     receive({ type: "timeoutNow", from: n2, to: n1, term: raft.core.term });
     raft.step({ type: "persisted", write: raft.drain().write.number }, now as Millis);
     receive({ type: "voteResponse", from: n2, to: n1, term: raft.core.term, granted: true });
