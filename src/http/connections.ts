@@ -1,6 +1,7 @@
 /** Responds to input that is not a valid HTTP request. */
 import { type ServerResponse, STATUS_CODES as REASONS } from "node:http";
 import type { Socket } from "node:net";
+import { closeLingering } from "../net/listener/lingering-close.ts";
 import { nextResponseOf } from "../net/listener/nodejs-internals.ts";
 import {
   asParserFailure,
@@ -38,11 +39,16 @@ export function handleParserError(
 ): void {
   // Input after a request with `Connection: close` is ignored. Its response closes the connection.
   if (error.code === "HPE_CLOSED_CONNECTION") return;
+  // The parser fails again for each read while a connection lingers.
+  if (socket.writableEnded && error.code?.startsWith("HPE_") === true) return;
   if (!socket.writable || hasRequestInFlight(socket)) {
     socket.destroy();
     return;
   }
-  socket.end(rawErrorResponse(asParserFailure(error), renderError), () => socket.destroy());
+  socket.write(rawErrorResponse(asParserFailure(error), renderError));
+  if (nextResponseOf(socket) === null) closeLingering(socket);
+  // A request that has timed out must not be completed and applied after its error.
+  else socket.end(() => socket.destroy());
 }
 
 /** Serializes an error response with `Connection: close`, for writing directly to a socket. */

@@ -75,8 +75,10 @@ import { watchRoutes } from "./routes/watch.ts";
 import { clientLimit } from "../net/listener/connection-limits.ts";
 import type { Http2Options } from "../net/listener/http2-server.ts";
 import { CoalescingRequest } from "../net/listener/coalescing-request.ts";
+import { lingerAfterEarlyResponses } from "../net/listener/lingering-close.ts";
 import { Listener } from "../net/listener/listener.ts";
 import { limitPipelines, limitReading } from "../net/listener/pipelining.ts";
+import { ignoreUpgradeOffers } from "../net/listener/upgrade-offers.ts";
 import { onResponseClosed } from "../net/listener/client.ts";
 import {
   internalError,
@@ -146,6 +148,8 @@ export function createClientServer(options: ClientServerOptions): ClientServer {
   });
   const admit = countHeaders(app.server, requests, renderError);
   limitPipelines(app.server, { ...PIPELINE_LIMITS, admit }, requests.scheduler);
+  ignoreUpgradeOffers(app.server, HEADER_BYTES_MAX);
+  lingerAfterEarlyResponses(app.server);
   // Node.js would reject unknown `Expect` headers itself, bypassing limits and without a body.
   app.server.on("checkExpectation", (...exchange) => app.server.emit("request", ...exchange));
   const receiveBody = bodyReceiver(

@@ -7,7 +7,7 @@ import type { Lab, LabNode } from "../service/lab.ts";
 import { keyFor } from "../service/lab.ts";
 import { connectionsOf, parseRaw, type RawConnection, Site } from "./site.ts";
 import { hasSecondLoopback } from "../support/platform.ts";
-import { eventually } from "../support/until.ts";
+import { closed, eventually } from "../support/until.ts";
 
 const SHORT_TIMEOUTS = { headersTimeoutMs: 300, requestTimeoutMs: 600, keepAliveTimeoutMs: 300 };
 /** The limit per client address. */
@@ -189,6 +189,15 @@ describe("slow clients", () => {
   test("a connection that sends nothing is closed", async () => {
     const connection = await connect(shortTimeouts);
     expect(await connection.untilClosed()).toBe("");
+  });
+
+  test("a refused client that keeps sending is disconnected in the end", async () => {
+    const socket = dial({ port: await site.listen(), host: "127.0.0.1", allowHalfOpen: true });
+    socket.resume().write(`${PUT_HEAD}connection: close\r\ncontent-length: 99999999\r\n\r\n`);
+    const timer = setInterval(() => socket.write("x"), 50);
+    await closed(socket);
+    clearInterval(timer);
+    expect(socket.bytesRead).toBeGreaterThan(0);
   });
 
   test("slow headers time out", async () => {

@@ -1,8 +1,8 @@
 /**
- * All uses of undocumented behaviour of Node.js. `test/net/listener/listener.test.ts` and
- * `test/http/input-memory.test.ts` check them.
+ * All uses of undocumented behaviour of Node.js. `test/net/listener/listener.test.ts`,
+ * `test/http/input-memory.test.ts` and `test/http/early-refusals.test.ts` check them.
  */
-import type { Server, ServerResponse } from "node:http";
+import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { createSecureContext, TLSSocket } from "node:tls";
 import { byteString, byteStringToBytes } from "../../lib/bytes.ts";
@@ -23,6 +23,10 @@ export function checkNodeInternals(): void {
     "socket.parser": () => server.emit("connection", socket) && parser().socket === socket,
     "parser.onIncoming": () => typeof parser().onIncoming === "function",
     "parser.kOnHeaders": () => typeof parser()[parser().constructor.kOnHeaders] === "function",
+    "parser.kOnExecute": () => typeof parser()[parser().constructor.kOnExecute] === "function",
+    "parser.getCurrentBuffer": () => parser().getCurrentBuffer().length === 0,
+    "parser.execute": () => parseInput(socket, Buffer.from("GET")) === 3,
+    "parser.incoming": () => parser().incoming === null,
     "parser._headers": () => Array.isArray(parser()._headers) && parser()._url === "",
     "socket._httpMessage": () => {
       response.assignSocket(socket);
@@ -57,8 +61,14 @@ export function stopParser(socket: Socket): void {
   if (parser) parser.onIncoming = () => 2;
 }
 
+/** How many bytes the parser has consumed, or its error. */
+export type ParseResult = number | Error;
+
 interface Parser {
-  readonly constructor: { readonly kOnHeaders: number };
+  readonly constructor: { readonly kOnHeaders: number; readonly kOnExecute: number };
+  readonly incoming: IncomingMessage | null;
+  execute(input: Buffer): ParseResult;
+  getCurrentBuffer(): Buffer;
   readonly socket: Socket | null;
   readonly onIncoming: unknown;
   readonly _headers: readonly string[];
@@ -87,6 +97,37 @@ export function onHeaderLines(
   collectLines ??= parser[parser.constructor.kOnHeaders];
   parser[parser.constructor.kOnHeaders] = emitLines;
   socket.on(LINES, run);
+}
+
+/** The last request whose headers have arrived on an HTTP/1 connection. Null once it is over. */
+export function latestRequestOf(socket: Socket): IncomingMessage | null {
+  return (socket as Socket & { parser?: Parser | null }).parser?.incoming ?? null;
+}
+
+/** Parses input of an HTTP/1 connection, as if it had just been read. */
+export function parseInput(socket: Socket, input: Buffer): ParseResult {
+  return (socket as Socket & { parser: Parser }).parser.execute(input);
+}
+
+/**
+ * Calls `run` whenever the parser has read from the connection, which costs a copy of the input.
+ * The server acts on the result of `run` instead of the parser's.
+ */
+export function afterEachRead(
+  socket: Socket,
+  run: (input: Buffer, parsed: ParseResult) => ParseResult,
+): void {
+  const { parser } = socket as Socket & { parser: Parser };
+  const callbacks = parser as unknown as Record<number, ((result: ParseResult) => void) | null>;
+  const { kOnExecute } = parser.constructor;
+  const proceed = callbacks[kOnExecute];
+  callbacks[kOnExecute] = (parsed) => proceed?.(run(parser.getCurrentBuffer(), parsed));
+}
+
+/** Replaces the way in which the server closes a connection after its last response. */
+export function replaceFinalClose(socket: Socket, close: (this: Socket) => void): void {
+  // The server ends any other kind of stream itself.
+  if (socket instanceof Socket) socket.destroySoon = close;
 }
 
 /**

@@ -9,7 +9,7 @@
  * - 9112 §3.2: Proxies send a malformed or repeated `Host`.
  * - 9112 §3: Node.js has one limit for the URL and the headers.
  * - 9110 §7.8: Node.js takes the input after `Upgrade` for the new protocol, although a node never
- *   switches.
+ *   switches. A node can recover that input, except in the first read of a connection.
  * - 9110 §9.3.2: The method of a request that cannot be parsed is unknown, and the connection
  *   closes.
  * - 9110 §7.4: A proxy may have terminated TLS.
