@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { Cluster } from "../test/support/cluster.ts";
+import { PROGRAM } from "../test/support/node-process.ts";
 
 /** A running cluster of the benchmark. */
 export interface BenchCluster {
@@ -14,10 +15,19 @@ export interface BenchCluster {
 }
 
 /** Starts three nodes with the default timeouts, and waits until every node is ready. */
-export async function startCluster({ settings = {} } = {}): Promise<BenchCluster> {
+export async function startCluster({
+  settings = {},
+  program = PROGRAM,
+} = {}): Promise<BenchCluster> {
   // The directory for temporary files may be in memory, where a sync costs nothing.
   const parent = mkdtempSync(join(import.meta.dirname, "..", ".bench-"));
-  const cluster = await Cluster.start({ settings, parent, standalone: true, stopped: true });
+  const cluster = await Cluster.start({
+    settings,
+    program,
+    parent,
+    standalone: true,
+    stopped: true,
+  });
   for (const member of cluster.members) member.start({ "log-level": "warn" }, ["election-ms"]);
   await cluster.ready();
   const leader = await cluster.leader();

@@ -38,17 +38,22 @@ export interface FanOutRun {
 /** Runs each scenario for `seconds`. */
 export async function fanOut(cluster: BenchCluster, seconds: number): Promise<FanOutRun> {
   const leader = cluster.urls[0] as string;
-  const request = () => putRequest(KEY, "x".repeat(12));
   const ceiling = await ceilingOf(seconds);
   const pace = { url: leader, key: KEY, perSecond: WRITES_PER_SECOND };
   // Warm up.
   await during(cluster, false, () => writeAtFixedRate({ ...pace, seconds: 1 }));
   const paced = await during(cluster, true, () => writeAtFixedRate({ ...pace, seconds }));
-  const flatOut = await during(cluster, false, async () => {
-    const options = { urls: [leader], connections: FLAT_OUT_CONNECTIONS, seconds, request };
+  return { ceiling, paced, flatOut: await flatOut(cluster, seconds) };
+}
+
+/** Writes the watched key as fast as the cluster allows. */
+export function flatOut(cluster: BenchCluster, seconds: number): Promise<FanOut> {
+  const urls = cluster.urls.slice(0, 1);
+  const request = () => putRequest(KEY, "x".repeat(12));
+  return during(cluster, false, async () => {
+    const options = { urls, connections: FLAT_OUT_CONNECTIONS, seconds, request };
     return { ...(await load(options)), respondedAt: NONE };
   });
-  return { ceiling, paced, flatOut };
 }
 
 /** Measures a bare server with the same number of streams. */
