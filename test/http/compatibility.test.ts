@@ -38,7 +38,8 @@ function post(url: string, body: Record<string, unknown>, headers = {}): Promise
 async function watch(path: string, header = "accept: text/event-stream"): Promise<RawConnection> {
   const connection = await site.connect();
   connections.push(connection);
-  connection.send(`GET ${path} HTTP/1.1\r\nhost: localhost\r\n${header}\r\n\r\n`);
+  // In HTTP/1.0, the body has no chunks.
+  connection.send(`GET ${path} HTTP/1.0\r\nhost: localhost\r\n${header}\r\n\r\n`);
   await connection.until(/^HTTP\/1\.1 200/);
   return connection;
 }

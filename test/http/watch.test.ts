@@ -113,6 +113,24 @@ describe("a watch from the current revision", () => {
     expect(all.slice(all.indexOf("\r\n\r\n") + 4)).toBe(`retry: 1000\n\n${progress}${event}`);
   });
 
+  test("is chunked in HTTP/1.1, because some clients otherwise wait for a full buffer", async () => {
+    const connection = await site.connect();
+    connection.send(`GET /v1/watch?key=${key} HTTP/1.1\r\nhost: x\r\n\r\n`);
+    await connection.until(/event: progress/);
+    await put(key, "1");
+    const all = await connection.until(/event: put/);
+    connection.destroy();
+    expect(all).toMatch(/^transfer-encoding: chunked\r$/im);
+    expect(all).toMatch(/\r\n[\da-f]+\r\nid: \d+\nevent: put\ndata: .*\n\n\r\n$/);
+  });
+
+  test("stays open after the empty list of initial=true", async () => {
+    const stream = await watch(`/v1/watch?key=${key}&initial=true`);
+    await stream.events(1);
+    await put(key, "1");
+    expect(await stream.events(2)).toMatchObject([{ event: "synced" }, { event: "put" }]);
+  });
+
   test("omits earlier writes, and misses no later one", async () => {
     for (let round = 0; round < 5; round++) {
       const before = await put(key, "before");

@@ -10,11 +10,11 @@ import {
   KEEP_ALIVE_COMMENT,
   encodeBookmark,
   encodeConfirmation,
-  encodeEvents,
   encodeFailure,
   encodeKeys,
   STREAM_START,
 } from "./sse.ts";
+import { type Framing, startFraming, UNFRAMED } from "./sse-framing.ts";
 
 /** How long a client may take to read the last event. */
 const LINGER_MS = 5_000;
@@ -24,6 +24,7 @@ export class SseSink implements WatchSink {
   readonly #response: ServerResponse;
   readonly #scope: RequestScope;
   #watch: Watch | null = null;
+  #framing: Framing = UNFRAMED;
   #isPaused = false;
   /** While the existing keys are sent, changes are held back. */
   #isListing = false;
@@ -40,6 +41,7 @@ export class SseSink implements WatchSink {
   /** Starts the stream. The watch is resumed whenever the response drains. */
   begin(watch: Watch): void {
     this.#watch = watch;
+    this.#framing = startFraming(this.#response);
     this.#write(STREAM_START);
   }
 
@@ -50,12 +52,12 @@ export class SseSink implements WatchSink {
     this.#skipsProgress = true;
     for await (const items of pages) {
       if (this.isEnded) return;
-      response.write(encodeKeys(items));
+      response.write(this.#framing.part(encodeKeys(items)));
       while (!this.isEnded && response.isFull) await response.drained();
       this.#scope.release();
     }
     if (this.isEnded) return;
-    response.write(encodeBookmark("synced", revision));
+    response.write(this.#framing.part(encodeBookmark("synced", revision)));
     this.#isListing = false;
     this.#pause();
   }
@@ -76,7 +78,7 @@ export class SseSink implements WatchSink {
   }
 
   events(fragment: Fragment): boolean {
-    return this.#write(fragment.encoded(encodeEvents));
+    return this.#writeFramed(fragment.encoded(this.#framing.events));
   }
 
   progress(revision: number): boolean {
@@ -99,7 +101,7 @@ export class SseSink implements WatchSink {
     const response = this.#response;
     const timer = setTimeout(() => response.destroy(), LINGER_MS);
     response.once("close", () => clearTimeout(timer));
-    response.end(encodeFailure(failure));
+    response.end(this.#framing.lastPart(encodeFailure(failure)));
   }
 
   abort(): void {
@@ -107,6 +109,10 @@ export class SseSink implements WatchSink {
   }
 
   #write(bytes: Uint8Array): boolean {
+    return this.#writeFramed(this.#framing.part(bytes));
+  }
+
+  #writeFramed(bytes: Uint8Array): boolean {
     return this.#scope.response.write(bytes) || this.#pause();
   }
 

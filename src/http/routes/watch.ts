@@ -97,8 +97,6 @@ async function watch(
   const opened = service.watch({ selection, since: from ?? storeRevision, sink }, call);
   // Disable the idle timeout, as a watch may be quiet. The watch hub closes stalled connections.
   raw.socket?.setTimeout(0);
-  // The connection closes when the stream ends, so chunked encoding is not needed.
-  raw.removeHeader("transfer-encoding");
   responder.begin(request, reply, {
     status: 200,
     headers: {

@@ -1,6 +1,6 @@
 /**
- * All uses of undocumented behaviour of Node.js. `test/net/listener/listener.test.ts`,
- * `test/http/input-memory.test.ts` and `test/http/early-refusals.test.ts` check them.
+ * All uses of undocumented behaviour of Node.js. The tests in `test/net/listener` and `test/http`
+ * check them.
  */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import { Socket } from "node:net";
@@ -32,6 +32,7 @@ export function checkNodeInternals(): void {
       response.assignSocket(socket);
       return nextResponseOf(socket) === response;
     },
+    "response.chunkedEncoding": () => typeof response.chunkedEncoding === "boolean",
     "socket._parent": () => underlyingSocket(secure) === tcp,
     "the timeouts of http.Server": () => server.listenerCount("listening") > 0,
     "Buffer.latin1Slice": () => byteString(byteStringToBytes("ok")) === "ok",
@@ -53,6 +54,13 @@ export function startTimeouts(server: Server): void {
 /** The response that is due next on an HTTP/1 connection, or null if no request is in progress. */
 export function nextResponseOf(socket: Socket): ServerResponse | null {
   return (socket as Socket & { _httpMessage?: ServerResponse | null })._httpMessage ?? null;
+}
+
+/** Returns whether the headers announce chunks. If so, the caller must now write them itself. */
+export function takeOverChunking(response: ServerResponse): boolean {
+  const { chunkedEncoding } = response;
+  response.chunkedEncoding = false;
+  return chunkedEncoding;
 }
 
 /** Stops parsing the input of an HTTP/1 connection, as an upgrade to another protocol does. */
