@@ -3,6 +3,7 @@ import { flushCompileCache } from "node:module";
 import { isatty } from "node:tty";
 import { type Command, Option } from "commander";
 import about from "../../../package.json" with { type: "json" };
+import { NOHUP } from "../exit.ts";
 import { variableWarnings } from "../variables.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import { readTextFile } from "../../lib/text.nodejs.ts";
@@ -50,8 +51,9 @@ export async function start(config: Config, warnings: readonly string[]): Promis
   const hasTls = clients || peers;
   // Under systemd, SIGHUP means reload rather than a terminal hangup.
   const isService = process.env["SYSTEMD_EXEC_PID"] === String(process.pid);
+  const survivesHangup = hasTls || isService || NOHUP !== null;
   // Ignores SIGHUP during startup, when there are no certificates to reload yet.
-  if (hasTls || isService) process.on("SIGHUP", () => {});
+  if (survivesHangup) process.on("SIGHUP", () => {});
   // Imported here, as the client commands start faster without it.
   const [{ setV8Flags }, { openLog, openLogOutput }, { runUntilSignal }, ports, { serve }] =
     await Promise.all([
@@ -81,11 +83,11 @@ export async function start(config: Config, warnings: readonly string[]): Promis
       throw error;
     });
   };
-  if (isService && !hasTls) {
+  if (survivesHangup && !hasTls) {
     process.on("SIGHUP", () => log.info("SIGHUP: there are no certificates to reload"));
   }
   const stop = { timeoutSeconds: config.stopTimeout };
-  return hasTls || isService
+  return survivesHangup
     ? runUntilSignal(log, begin, { ...stop, signals: ["SIGINT", "SIGTERM"] })
     : runUntilSignal(log, begin, stop);
 }
