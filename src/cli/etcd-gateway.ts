@@ -1,14 +1,17 @@
 /** A client for the etcd v3 JSON gateway, which etcd and Quorate both serve. Bytes are base64. */
 import { Buffer } from "node:buffer";
-import { Agent, fetch, type Response } from "undici";
+import { json, text as readText } from "node:stream/consumers";
 import type { CallerOptions, CallOptions } from "../client/caller.ts";
 import { type Endpoint, parseEndpoint } from "../client/endpoint.ts";
+import { QuorateError } from "../client/error.ts";
+import { HttpClient, type UncheckedResponse } from "../client/http-client.ts";
 import type { TlsOptions } from "../client/index.ts";
 import { LinkedController } from "../client/linked-controller.ts";
 import { pause } from "../client/retries.ts";
 import { byteString, endOfPrefix } from "../lib/bytes.ts";
 import { printable } from "../lib/text.ts";
 import { CommandError, EXIT } from "./exit.ts";
+import { tlsAdvice } from "./tls-flags.ts";
 
 /** A key-value pair in the gateway's JSON. Integers are strings, and zero values are omitted. */
 export interface GatewayKey {
@@ -57,6 +60,11 @@ export interface WatchMessage {
 
 type Body = Readonly<Record<string, unknown>>;
 
+interface Reply {
+  readonly status: number;
+  readonly text: string;
+}
+
 interface Exchange {
   readonly body: Body;
   /** Selects the endpoint. */
@@ -65,6 +73,7 @@ interface Exchange {
   readonly signal: AbortSignal | undefined;
 }
 
+const STATUS_OK = 200;
 /** The maximum number of attempts per request. Endpoints are tried in rotation. */
 const ATTEMPTS = 20;
 const RETRY_DELAY_MS = 250;
@@ -81,7 +90,7 @@ export function createGatewayClient(access: CallerOptions): EtcdGateway {
 
 export class EtcdGateway {
   readonly #endpoints: readonly Endpoint[];
-  readonly #dispatcher: Agent;
+  readonly #http: HttpClient;
   readonly #timeoutMs: number;
   /** The endpoint that responded last, where the next request starts. */
   #current = 0;
@@ -89,11 +98,11 @@ export class EtcdGateway {
 
   constructor(
     endpoints: readonly Endpoint[],
-    { ca, cert, key, timeoutMs }: TlsOptions & Pick<CallerOptions, "timeoutMs">,
+    { timeoutMs, ...tls }: TlsOptions & Pick<CallerOptions, "timeoutMs">,
   ) {
     this.#endpoints = endpoints;
     this.#timeoutMs = timeoutMs;
-    this.#dispatcher = new Agent({ connect: { ca, cert, key } });
+    this.#http = new HttpClient(tls, timeoutMs);
   }
 
   /**
@@ -107,26 +116,30 @@ export class EtcdGateway {
   ): Promise<Result> {
     const endsAt = performance.now() + this.#timeoutMs;
     const [first, count] = [this.#current, this.#endpoints.length];
-    let problem = "";
-    for (let tried = 0; tried < ATTEMPTS; tried++) {
+    /** The last problem of each endpoint. */
+    const problems = new Map<number, string>();
+    /** The endpoints where a retry cannot help, because their TLS handshake has failed. */
+    const unusable = new Set<number>();
+    for (let tried = 0; tried < ATTEMPTS && unusable.size < count; tried++) {
       if (tried >= count) await pause(RETRY_DELAY_MS, signal);
       const leftMs = endsAt - performance.now();
       if (tried > 0 && leftMs <= 0) break;
       const limitMs = Math.min(leftMs, Math.max(leftMs / count, ATTEMPT_MIN_MS));
       const attempt = (first + tried) % count;
+      const where = `${this.#endpointFor(attempt).url}: /v3/${path}`;
       try {
-        const { response, text } = await this.#exchange(path, { body, attempt, limitMs, signal });
+        const reply = await this.#exchange(path, { body, attempt, limitMs, signal });
         this.#current = attempt;
-        if (response.ok) return JSON.parse(text) as Result;
-        problem = errorMessageOf(response, text);
-        if (!isRetryable(response)) break;
+        if (reply.status === STATUS_OK) return JSON.parse(reply.text) as Result;
+        problems.set(attempt, `${where} ${errorMessageOf(reply)}`);
+        if (!isRetryable(reply)) break;
       } catch (error) {
         signal?.throwIfAborted();
-        problem = error instanceof Error ? error.message : String(error);
+        problems.set(attempt, failureMessageOf(error, where));
+        if (error instanceof QuorateError && !error.retryable) unusable.add(attempt);
       }
     }
-    const urls = this.#endpoints.map(({ url }) => url).join(", ");
-    throw new CommandError(`${urls}: /v3/${path} ${problem}`, EXIT.failed);
+    throw new CommandError([...problems.values()].join("; "), EXIT.failed);
   }
 
   /** Whether any endpoint lets this client read the range. Each is tried once. */
@@ -134,8 +147,8 @@ export class EtcdGateway {
     const body = { ...range, limit: 1, keys_only: true };
     const attempts = this.#endpoints.map(async (_, attempt) => {
       const signal = AbortSignal.timeout(timeoutMs);
-      const response = await this.#send("kv/range", { body, attempt, signal });
-      return "header" in ((await response.json()) as object);
+      const { chunks } = await this.#send("kv/range", { body, attempt, signal });
+      return "header" in ((await json(chunks)) as object);
     });
     return (await Promise.allSettled(attempts)).some((one) => "value" in one && one.value);
   }
@@ -146,39 +159,39 @@ export class EtcdGateway {
    */
   async *watch(create: Body, signal: AbortSignal): AsyncGenerator<WatchMessage, void> {
     const body = { create_request: create };
-    const response = await this.#send("watch", { body, attempt: this.#watches++, signal });
-    if (!response.ok) {
-      const text = `${response.url} ${errorMessageOf(response, await response.text())}`;
-      throw isRetryable(response) ? new Error(text) : new CommandError(text, EXIT.failed);
+    const attempt = this.#watches++;
+    const url = `${this.#endpointFor(attempt).url}/v3/watch`;
+    const { status, chunks } = await this.#send("watch", { body, attempt, signal });
+    if (status !== STATUS_OK) {
+      const reply = { status, text: await readText(chunks) };
+      const text = `${url} ${errorMessageOf(reply)}`;
+      throw isRetryable(reply) ? new Error(text) : new CommandError(text, EXIT.failed);
     }
-    if (response.body === null) return;
+    const decoder = new TextDecoder();
     let text = "";
-    for await (const chunk of response.body.pipeThrough(new TextDecoderStream())) {
-      const lines = (text + chunk).split("\n");
+    for await (const chunk of chunks) {
+      const lines = (text + decoder.decode(chunk, { stream: true })).split("\n");
       text = lines.pop() ?? "";
       for (const line of lines.filter((each) => each !== "")) {
         const { result } = JSON.parse(line) as { readonly result?: WatchMessage };
-        if (result === undefined) throw new Error(`${response.url} returned ${excerpt(line)}`);
+        if (result === undefined) throw new Error(`${url} returned ${excerpt(line)}`);
         yield result;
       }
     }
   }
 
   /** Sends a request and reads its response. Rejects if the server is silent for `limitMs`. */
-  async #exchange(
-    path: string,
-    { limitMs, signal, ...request }: Exchange,
-  ): Promise<{ readonly response: Response; readonly text: string }> {
+  async #exchange(path: string, { limitMs, signal, ...request }: Exchange): Promise<Reply> {
     const timeout = new LinkedController(signal);
     const timer = setTimeout(() => timeout.abort(new Error("timed out")), limitMs);
     try {
-      const response = await this.#send(path, { ...request, signal: timeout.signal });
-      let text = "";
-      for await (const chunk of response.body?.pipeThrough(new TextDecoderStream()) ?? []) {
+      const { status, chunks } = await this.#send(path, { ...request, signal: timeout.signal });
+      const parts: Uint8Array[] = [];
+      for await (const chunk of chunks) {
         timer.refresh();
-        text += chunk;
+        parts.push(chunk);
       }
-      return { response, text };
+      return { status, text: Buffer.concat(parts).toString() };
     } finally {
       clearTimeout(timer);
       timeout.unlink();
@@ -188,18 +201,30 @@ export class EtcdGateway {
   #send(
     path: string,
     { body, attempt, signal }: { body: Body; attempt: number; signal: AbortSignal },
-  ): Promise<Response> {
-    const { url, headers } = this.#endpoints[attempt % this.#endpoints.length] as Endpoint;
-    const options = { method: "POST", headers, signal, dispatcher: this.#dispatcher };
-    return fetch(`${url}/v3/${path}`, { ...options, body: JSON.stringify(body) });
+  ): Promise<UncheckedResponse> {
+    const request = { method: "POST", path: `/v3/${path}`, json: body } as const;
+    return this.#http.openUnchecked(this.#endpointFor(attempt), request, signal);
+  }
+
+  #endpointFor(attempt: number): Endpoint {
+    return this.#endpoints[attempt % this.#endpoints.length] as Endpoint;
   }
 }
 
-function isRetryable({ status }: Response): boolean {
+/** Describes a request that got no usable response. A QuorateError names its endpoint itself. */
+function failureMessageOf(error: unknown, where: string): string {
+  if (!(error instanceof QuorateError)) {
+    return `${where} ${error instanceof Error ? error.message : String(error)}`;
+  }
+  const advice = tlsAdvice(error);
+  return advice === undefined ? error.message : `${error.message}; ${advice}`;
+}
+
+function isRetryable({ status }: Reply): boolean {
   return status >= 500 || status === 408 || status === 429;
 }
 
-function errorMessageOf({ status }: Response, text: string): string {
+function errorMessageOf({ status, text }: Reply): string {
   return `returned ${status}: ${excerpt(text)}`;
 }
 

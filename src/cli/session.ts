@@ -2,7 +2,6 @@
 import type { Command, Option } from "commander";
 import type { Caller, CallerOptions } from "../client/caller.ts";
 import { QuorateError } from "../client/error.ts";
-import { isUntrustedCa } from "../client/tls-problem.ts";
 import type { QuorateClient } from "../client/index.ts";
 import { withScheme } from "../client/endpoint.ts";
 import { CommandError, EXIT, EXIT_CODES } from "./exit.ts";
@@ -12,7 +11,7 @@ import { Output, type OutputFlags } from "./output.ts";
 import { globalOptions } from "./global-options.ts";
 import { type CredentialFlags, credentialEnvironment, resolveCredentials } from "./credentials.ts";
 import { withLocalTimes } from "./times.ts";
-import { readTlsFiles, type TlsFlags, tlsEnvironment } from "./tls-flags.ts";
+import { readTlsFiles, type TlsFlags, tlsAdvice, tlsEnvironment } from "./tls-flags.ts";
 import { oneLine, stepsOnLines } from "../lib/text.ts";
 
 /** The options that all client commands have. */
@@ -174,10 +173,8 @@ export function messageWithHint(error: QuorateError): string {
   return advice === undefined ? message : `${message}; ${advice}`;
 }
 
-function adviceOn({ code, details }: QuorateError): string | undefined {
-  if (!("tls" in details)) return ADVICE[code];
-  // The messages of the other TLS errors already include a hint.
-  return isUntrustedCa(details["tls"]) ? "specify the right CA with --cacert" : undefined;
+function adviceOn(error: QuorateError): string | undefined {
+  return "tls" in error.details ? tlsAdvice(error) : ADVICE[error.code];
 }
 
 function exitCodeFor({ code }: QuorateError, isUnknown: boolean): number {

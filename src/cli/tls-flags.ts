@@ -1,7 +1,9 @@
 /** The TLS options of client commands. They have the same names as in etcdctl. */
 import { resolve } from "node:path";
 import { Option } from "commander";
+import type { QuorateError } from "../client/error.ts";
 import { secureContextOf, type TlsOptions } from "../client/tls-options.ts";
+import { isUntrustedCa } from "../client/tls-problem.ts";
 import { type PemKind, readPemFile } from "../lib/pem.nodejs.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
@@ -52,6 +54,11 @@ export function tlsEnvironment({ cacert, cert, key }: TlsFlags): Readonly<Record
   return Object.fromEntries(
     given.map(([name, file]) => [VARIABLES[name as keyof TlsFlags], resolve(file ?? "")]),
   );
+}
+
+/** Returns the hint for an untrusted CA. The messages of other TLS errors already include one. */
+export function tlsAdvice({ details }: QuorateError): string | undefined {
+  return isUntrustedCa(details["tls"]) ? "specify the right CA with --cacert" : undefined;
 }
 
 function read(file: string | undefined, kind: PemKind = "certificate"): string | undefined {

@@ -39,6 +39,11 @@ export interface HttpStream {
   readonly chunks: AsyncGenerator<Uint8Array, void, void>;
 }
 
+/** A response with any status, from any server. */
+export interface UncheckedResponse extends Pick<HttpStream, "chunks"> {
+  readonly status: number;
+}
+
 /** The connect timeout as a fraction of the request timeout. It leaves time to try other nodes. */
 const CONNECT_SHARE = 0.18;
 /** The minimum connect timeout, just below the minimum timeout of an attempt. */
@@ -47,6 +52,8 @@ const CONNECT_MIN_MS = 900;
 const CONNECT_MAX_MS = 5_000;
 /** The idle timeout of streams. A watch sends data at least every 15 seconds. */
 const STREAM_IDLE_TIMEOUT_MS = 45_000;
+/** The idle timeout for other servers. An idle watch of etcd sends nothing. */
+const SILENCE_MAX_MS = 300_000;
 /** Every response of a node has this header. */
 const NODE_HEADER = "quorate-node";
 
@@ -102,6 +109,25 @@ export class HttpClient {
     }
   }
 
+  /**
+   * Like `open`, but for servers that need not be nodes. It fails only if the connection does, or
+   * if the server is silent for five minutes.
+   */
+  async openUnchecked(
+    endpoint: Endpoint,
+    request: HttpRequest,
+    signal: AbortSignal,
+  ): Promise<UncheckedResponse> {
+    const timeouts = { headersTimeout: SILENCE_MAX_MS, bodyTimeout: SILENCE_MAX_MS };
+    const options = { ...optionsFor(endpoint, request), signal, ...timeouts };
+    try {
+      const { statusCode: status, body } = await this.#agent.request(options);
+      return { status, chunks: chunksOf(endpoint, body, signal) };
+    } catch (error) {
+      throw asQuorateError(endpoint, error, signal);
+    }
+  }
+
   /** Closes all connections, and aborts their requests. */
   async close(): Promise<void> {
     await this.#agent.destroy();
@@ -151,7 +177,7 @@ function asQuorateError({ url }: Endpoint, error: unknown, signal: AbortSignal):
   if (!(error instanceof Error)) return error;
   const problem = tlsProblem(error);
   const isUnsent = problem !== null || isConnectError(error);
-  return new QuorateError(`${url}: ${problem ?? messageOf(error)}`, {
+  return new QuorateError(`${url}: ${connectionProblem(error)}`, {
     code: isUnsent ? "UNREACHABLE" : "NO_ANSWER",
     outcome: isUnsent ? "not_applied" : "unknown",
     retryable: problem === null,
@@ -167,6 +193,8 @@ function isConnectError(error: Error): boolean {
   return syscall === "connect" || syscall === "getaddrinfo" || code === "UND_ERR_CONNECT_TIMEOUT";
 }
 
-function messageOf(error: Error): string {
-  return error instanceof AggregateError ? error.errors.map(messageOf).join(", ") : error.message;
+/** Describes why a connection has failed. */
+export function connectionProblem(error: Error): string {
+  if (error instanceof AggregateError) return error.errors.map(connectionProblem).join(", ");
+  return tlsProblem(error) ?? error.message;
 }

@@ -100,7 +100,7 @@ async function* pagesOf(
   { prefix, revision: wantedRevision }: { readonly prefix: string; readonly revision: number },
   signal: AbortSignal,
 ): AsyncGenerator<readonly GatewayKey[]> {
-  // Imported here, as the other commands start faster without undici.
+  // Imported here, as the server and --help start faster without undici.
   const { createGatewayClient, gatewayPrefixRange, keyAfter } = await import("../etcd-gateway.ts");
   const gateway = createGatewayClient(access);
   const range = gatewayPrefixRange(prefix);

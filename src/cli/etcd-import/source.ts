@@ -13,8 +13,9 @@ import {
 } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import type { Endpoint } from "../../client/endpoint.ts";
+import { connectionProblem } from "../../client/http-client.ts";
 import { LinkedController } from "../../client/linked-controller.ts";
-import type { TlsOptions } from "../../client/tls-options.ts";
+import { secureContextOf, type TlsOptions } from "../../client/tls-options.ts";
 import { type OpenFile, spoolToTempFile } from "../../etcd/files/files.ts";
 import { Auth, KV, Maintenance, Watch, type WatchResponse } from "../../etcd/proto/etcd_pb.ts";
 import { CommandError, EXIT } from "../exit.ts";
@@ -74,9 +75,10 @@ export class ImportSource {
   constructor(options: ImportSourceOptions) {
     this.#options = options;
     this.retryTimeoutMs = options.timeoutMs;
-    const { ca, cert, key } = options.tls;
+    const secureContext = secureContextOf(options.tls);
+    const tls = secureContext === null ? {} : { secureContext };
     this.#connections = options.endpoints.map((endpoint) => {
-      const sessions = new Http2SessionManager(endpoint.origin, PINGS, { ca, cert, key });
+      const sessions = new Http2SessionManager(endpoint.origin, PINGS, tls);
       const transport = createGrpcTransport({ baseUrl: endpoint.url, sessionManager: sessions });
       return { endpoint, sessions, transport };
     });
@@ -215,9 +217,11 @@ export class ImportSource {
     if (isAboutUser || (NON_RETRYABLE_CODES.has(code) && cause === undefined)) {
       throw new AccessError(`${url}: ${rawMessage}${advice}`);
     }
-    const isTls = /certificate|ssl|tls/i.test(rawMessage);
+    const isFromSocket = cause instanceof Error && !(cause instanceof ConnectError);
+    const problem = isFromSocket ? connectionProblem(cause) : rawMessage;
+    const isTls = /certificate|ssl|tls/i.test(problem);
     const hint = isTls ? " (see --from-cacert, --from-cert and --from-key)" : "";
-    return `${rawMessage || Code[code]}${hint}`;
+    return `${problem || Code[code]}${hint}`;
   }
 
   async #revision(transport: Transport, options: CallOptions): Promise<number> {

@@ -1,7 +1,7 @@
 /** Which certificates, TLS versions and cipher suites a node accepts, by real handshakes. */
 import "reflect-metadata"; // Must be imported first, because the next module depends on it.
 import * as x509 from "@peculiar/x509";
-import { KeyObject, randomBytes, webcrypto, X509Certificate } from "node:crypto";
+import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
@@ -13,32 +13,11 @@ import { createTlsAcceptor, type TlsOptions } from "../../../src/net/listener/tl
 import { pemBlock } from "../../../src/server/tls/trust.ts";
 import { openSecurity } from "../../../src/server/tls/security.ts";
 import { configWith } from "../config/configuration.ts";
+import { ALGORITHM, CA, certify, forHost } from "../../support/certificate-chains.ts";
 import { until } from "../../support/until.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 import { testJobs } from "../../support/jobs.ts";
 
-const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
-
-async function certify(name: string, issuer, extensions: x509.Extension[], keyType = ALGORITHM) {
-  const keys = await webcrypto.subtle.generateKey(keyType, true, ["sign", "verify"]);
-  const certificate = await x509.X509CertificateGenerator.create({
-    serialNumber: `01${randomBytes(8).toString("hex")}`,
-    subject: `CN=${name}`,
-    issuer: `CN=${issuer?.name ?? name}`,
-    notBefore: new Date(Date.now() - 60_000),
-    signingAlgorithm: ALGORITHM,
-    publicKey: keys.publicKey,
-    signingKey: (issuer?.keys ?? keys).privateKey,
-    extensions,
-  });
-  const pem = `${certificate.toString("pem")}\n`;
-  const key = KeyObject.from(keys.privateKey).export({ type: "pkcs8", format: "pem" });
-  return { name, keys, certificate, pem, key, cert: issuer ? pem + issuer.cert : "" };
-}
-
-const CA = new x509.BasicConstraintsExtension(true, undefined, true);
-const forHost = (value: string) =>
-  new x509.SubjectAlternativeNameExtension([{ type: "dns", value }]);
 const root = await certify("root", null, [CA]);
 const ours = await certify("ours", root, [CA]);
 const theirs = await certify("theirs", root, [CA]);
