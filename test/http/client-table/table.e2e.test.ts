@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { Certificates } from "../../support/certificates.ts";
 import { call, put } from "../../support/client.ts";
-import { Cluster, temporaryDirectory } from "../../support/cluster.ts";
+import { Cluster, type Member, type Settings, temporaryDirectory } from "../../support/cluster.ts";
 import { eventually } from "../../support/until.ts";
 import { Client, CLIENTS, type Request } from "./clients.ts";
 
@@ -48,35 +48,46 @@ const REFUSALS: Readonly<Record<string, Refusal>> = {
   "a stream that the gateway refuses": { path: "/v3/watch", mode: "chunked", status: 400 },
 };
 
-let cluster: Cluster;
-/** A node with TLS, and few connections. */
-let strict: Cluster;
-let follower: { readonly url: string };
+const clusters: Cluster[] = [];
+let follower: Member;
+/** A node that requires TLS. */
+let secure: Member;
+/** A node that refuses further connections from this address. */
+let full: Member;
+
+/** Starts a single node, without connecting to it. */
+async function startNode(settings: Settings): Promise<Member> {
+  const cluster = await Cluster.start({ size: 1, settings, stopped: true });
+  clusters.push(cluster);
+  const { lines } = cluster.member("n1").start();
+  await eventually(() => expect(JSON.stringify(lines)).toContain("ready to serve"));
+  return cluster.member("n1");
+}
+
+/** Opens a connection that stays until the node ends. */
+async function holdConnection({ url }: Member): Promise<void> {
+  const { hostname, port } = new URL(url);
+  const socket = connect(Number(port), hostname).on("error", () => {});
+  socket.write("GET /livez HTTP/1.1\r\nhost: x\r\n\r\n");
+  await once(socket, "data");
+}
 
 beforeAll(async () => {
   const certificates = await Certificates.make(join(folder, "certs"), ["n1"]);
-  const settings = { ...certificates.forClients("n1"), "client-connections": 11 };
-  strict = await Cluster.start({ size: 1, settings, stopped: true });
-  const { lines } = strict.member("n1").start();
+  secure = await startNode(certificates.forClients("n1"));
+  full = await startNode({ "client-connections": 11 });
+  // One address may have ten of them.
+  await Promise.all(Array.from({ length: 10 }, () => holdConnection(full)));
   // With this election timeout, a busy machine causes no failover.
-  cluster = await Cluster.start({ settings: { "election-ms": 2_000 } });
+  const cluster = await Cluster.start({ settings: { "election-ms": 2_000 } });
+  clusters.push(cluster);
   [follower] = await cluster.followers();
-  await eventually(() => expect(JSON.stringify(lines)).toContain("ready to serve"));
 });
 
 afterAll(async () => {
-  await cluster?.[Symbol.asyncDispose]();
-  await strict?.[Symbol.asyncDispose]();
+  await Promise.all(clusters.map((cluster) => cluster[Symbol.asyncDispose]()));
   rmSync(folder, { recursive: true, force: true });
 });
-
-/** Holds connections until the node refuses the next one from this address. */
-async function useAllConnections(url: string): Promise<void> {
-  const { hostname, port } = new URL(url);
-  const sockets = Array.from({ length: 10 }, () => connect(Number(port), hostname));
-  onTestFinished(() => sockets.forEach((socket) => socket.destroy()));
-  await Promise.all(sockets.map((socket) => once(socket, "connect")));
-}
 
 describe.for(Object.keys(CLIENTS))("%s", (name) => {
   let command: readonly string[] | null;
@@ -119,7 +130,7 @@ describe.for(Object.keys(CLIENTS))("%s", (name) => {
   test("gets 304 from a long poll without a change, and then the change", async () => {
     await put(follower, key, "old");
     const { mod_revision: since } = (await call(`${follower.url}/v1/kv/${key}`)).body;
-    const url = `${follower.url}/v1/kv/${key}?raw&since=${since}`;
+    const url = `${follower.url}/v1/kv/${key}?raw&since=${Number(since)}`;
     expect(await client.ask({ url: `${url}&wait=10ms` })).toBe("304 ");
     const polling = client.ask({ url: `${url}&wait=60s` });
     await put(follower, key, "new");
@@ -165,17 +176,14 @@ describe.for(Object.keys(CLIENTS))("%s", (name) => {
   });
 
   test("is told twice that the node has too many connections", async () => {
-    onTestFinished(stop);
-    const { url } = strict.member("n1");
-    await useAllConnections(url);
-    for (const file of [LARGE, SMALL]) client.send({ method: "POST", url: `${url}/keys/k/`, file });
+    const url = `${full.url}/keys/k/`;
+    for (const file of [LARGE, SMALL]) client.send({ method: "POST", url, file });
     expect(await client.nextLine()).toMatch(/^503 .*connection limit/);
     expect(await client.nextLine()).toMatch(/^503 .*connection limit/);
   });
 
   test("is told twice that the port requires TLS", async () => {
-    onTestFinished(stop);
-    const url = `${strict.member("n1").url}/keys/k/`;
+    const url = `${secure.url}/keys/k/`;
     for (const file of [LARGE, SMALL]) client.send({ method: "POST", url, file });
     expect(await client.nextLine()).toMatch(/^400 .*"TLS_REQUIRED"/);
     expect(await client.nextLine()).toMatch(/^400 .*"TLS_REQUIRED"/);
