@@ -113,7 +113,7 @@ describe("a watch from the current revision", () => {
     expect(all.slice(all.indexOf("\r\n\r\n") + 4)).toBe(`retry: 1000\n\n${progress}${event}`);
   });
 
-  test("is chunked in HTTP/1.1, because some clients otherwise wait for a full buffer", async () => {
+  test("is chunked in HTTP/1.1, so that clients do not wait for a full buffer", async () => {
     const connection = await site.connect();
     connection.send(`GET /v1/watch?key=${key} HTTP/1.1\r\nhost: x\r\n\r\n`);
     await connection.until(/event: progress/);

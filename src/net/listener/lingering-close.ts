@@ -1,6 +1,6 @@
 /**
  * Closes a connection in two steps while its client is still sending (RFC 9112, section 9.6).
- * Closing it at once would reset it, and many clients then report the reset instead of the response.
+ * Closing it at once would reset it, and many clients then report the reset, not the response.
  */
 import type { Server } from "node:http";
 import { Socket } from "node:net";
