@@ -53,7 +53,7 @@ export function becomeLeader(core: Core): void {
     leaveJointBy: null,
     diskKeptUpAt: core.now,
     congestion: null,
-    lateAt: null,
+    trial: null,
     proposedAt: core.now,
     proposedBytes: 0,
   };

@@ -2,7 +2,7 @@
 import type { Millis } from "../../lib/clock.ts";
 import type { Entry } from "./entry.ts";
 import type { ConfirmedRead } from "./read-index.ts";
-import type { SlowLeaderEvent } from "./slow-leader.ts";
+import type { Series, SlowLeaderEvent } from "./slow-leader.ts";
 import type { ClusterTime, HardState, Index, NodeId, SnapshotMeta, Term } from "./types.ts";
 
 /**
@@ -86,7 +86,7 @@ export type MessageBody =
    * The leader has stepped down because its link is slow (slow-leader.ts). Releases before 0.11.0
    * do not get it. There is no response.
    */
-  | { readonly type: "resigned"; readonly members: readonly NodeId[]; readonly failures: number }
+  | ({ readonly type: "resigned" } & Series)
   /** The `leaderCommit` of AppendEntries alone. There is no response. */
   | { readonly type: "commit"; readonly commit: Index }
   /** The end of InstallSnapshot: the receiver's driver has stored and verified all chunks. */

@@ -1,6 +1,7 @@
 /** The role of a node in its term, and the state that belongs to that role. */
 import type { Congestion } from "./congestion.ts";
 import type { Progress } from "./progress.ts";
+import type { Trial } from "./slow-leader.ts";
 import type { Millis } from "../../lib/clock.ts";
 import type { ClusterTime, NodeId } from "./types.ts";
 
@@ -50,8 +51,7 @@ export interface Leader {
   /** The last time at which this node's disk had kept up with the disks of a quorum. */
   diskKeptUpAt: Millis;
   congestion: Congestion | null;
-  /** When its links last made writes time out, or null if they have not in this term. */
-  lateAt: Millis | null;
+  trial: Trial | null;
   /** When the last proposal arrived, even if it was refused as `busy`. */
   proposedAt: Millis;
   /** The encoded size of the commands that this leader has appended in its term. */

@@ -12,7 +12,7 @@ import type { MessageOf } from "./message.ts";
 import { isQuorum } from "./quorum.ts";
 import type { Leader } from "./role.ts";
 import { mostUpToDate, startTransfer, stepDown } from "./transfer.ts";
-import type { NodeId, Term } from "./types.ts";
+import { asIndex, type NodeId, type Term } from "./types.ts";
 
 /** An event for the operator's log. */
 export interface SlowLeaderEvent {
@@ -22,10 +22,19 @@ export interface SlowLeaderEvent {
 }
 
 /** The leaders that have resigned in a row. */
-interface Series {
+export interface Series {
   readonly members: readonly NodeId[];
   /** How many series before this one have found no faster leader. */
   readonly failures: number;
+  /** What the last of these leaders could not send in time. It is 0 if the cause was another. */
+  readonly backlogBytes: number;
+}
+
+/** A period without congestion, in which a leader can prove that it is faster. */
+export interface Trial {
+  readonly startedAt: number;
+  /** The leader's `proposedBytes` at that time. */
+  readonly proposedBytes: number;
 }
 
 /** The latest resignation that a node knows of. */
@@ -43,6 +52,8 @@ const SLOW_DISK_TIMEOUTS = 10;
 const ABSTENTION_TIMEOUTS = 10;
 /** The backoff after a failed series starts at two minutes, and doubles this often. */
 const BACKOFF_DOUBLINGS_MAX = 5;
+/** After this many times the backoff, a slow leader counts as a new problem. */
+const BACKOFF_RESET_FACTOR = 4;
 
 /**
  * Moves leadership away from a slow disk (§10.2.1 of the thesis). A quorum of the other voters can
@@ -66,24 +77,26 @@ export function transferFromSlowDisk(core: Core, leader: Leader): void {
  */
 export function resignFromSlowLink(core: Core, leader: Leader, stalledMs: number): void {
   trackCongestion(core, leader, stalledMs);
-  if (leader.congestion === null) return endSeriesIfResolved(core, leader);
+  if (leader.congestion === null) return endSeriesIfFaster(core, leader);
+  leader.trial = null;
   const cause = slowLinkOf(core, leader, leader.congestion);
   if (cause === null) return;
-  leader.lateAt = core.now;
-  const series = seriesWithSelf(core);
-  const successor = successorOutside(core, leader, series.members);
+  const { members, failures } = seriesWithSelf(core);
+  const successor = successorOutside(core, leader, members);
   core.slowLeader = { cause, successor };
   if (successor === null) return;
+  const backlogBytes = cause === "uplink" ? uncommittedBytes(core) : 0;
+  const series = { members, failures, backlogBytes };
   core.resignation = { ...series, term: core.term, at: core.now };
   for (const id of core.otherVoters) core.send(id, { type: "resigned", ...series });
   stepDown(core, leader, successor);
 }
 
 export function noteResignation(core: Core, m: MessageOf<"resigned">): void {
-  const { members, failures, term } = m;
+  const { members, failures, backlogBytes, term } = m;
   // The copy on the main stream arrives behind the backlog.
   if (term <= (core.resignation?.term ?? 0) || term < core.log.lastTerm) return;
-  core.resignation = { members, failures, term, at: core.now };
+  core.resignation = { members, failures, backlogBytes, term, at: core.now };
 }
 
 /** A leader that has resigned has the longest log, so it would win the next election. */
@@ -106,22 +119,37 @@ export function noteElected(core: Core): void {
   core.resignation = { ...resignation, members: core.otherVoters };
 }
 
-/** An overload that comes in bursts must not start a series with each of them. */
-function endSeriesIfResolved(core: Core, { lateAt, startedAt }: Leader): void {
-  if (core.resignation === null) return;
-  const { silenceMs, absenceMs } = timeoutsFor(core.options.electionMs);
-  const resolvedAt = lateAt === null ? startedAt + silenceMs : lateAt + absenceMs;
-  if (core.now >= resolvedAt) core.resignation = null;
+/**
+ * The series ends when a leader has carried its predecessor's backlog without congestion. A quiet
+ * time proves nothing, because the next burst of writes would then start a new series.
+ */
+function endSeriesIfFaster(core: Core, leader: Leader): void {
+  const { now, resignation } = core;
+  if (resignation === null || resignation.backlogBytes === 0) return;
+  const { proposedBytes } = leader;
+  const trial = (leader.trial ??= { startedAt: now, proposedBytes });
+  if (now - trial.startedAt < timeoutsFor(core.options.electionMs).silenceMs) return;
+  if (proposedBytes - trial.proposedBytes >= resignation.backlogBytes) core.resignation = null;
+  leader.trial = null;
 }
 
 /** Links can recover unnoticed, so a new series starts after a backoff. */
-function seriesWithSelf({ id, now, options, resignation, otherVoters }: Core): Series {
+function seriesWithSelf(core: Core): Omit<Series, "backlogBytes"> {
+  const { id, now, options, resignation, otherVoters } = core;
   if (resignation === null) return { members: [id], failures: 0 };
   const { members, failures, at } = resignation;
   const backoffMs = 2 * timeoutsFor(options.electionMs).absenceMs * 2 ** failures;
+  if (now - at >= BACKOFF_RESET_FACTOR * backoffMs) return { members: [id], failures: 0 };
   if (now - at >= backoffMs)
     return { members: [id], failures: Math.min(failures + 1, BACKOFF_DOUBLINGS_MAX) };
   return { members: [...otherVoters.filter((voter) => members.includes(voter)), id], failures };
+}
+
+function uncommittedBytes({ log }: Core): number {
+  let bytes = 0;
+  for (let index = log.committed + 1; index <= log.lastIndex; index++)
+    bytes += log.entryAt(asIndex(index)).bytes.length;
+  return bytes;
 }
 
 /** Returns null unless the remaining voters can elect the successor by themselves. */

@@ -49,7 +49,12 @@ const message = wire.variants({
   appendedNonVoting: fields({ term, matchIndex: index }),
   recoveryRequest: fields({ term, incarnation: wire.text }),
   timeoutNow: fields({ term }),
-  resigned: fields({ term, members: wire.list(wire.nodeId, MEMBERS_MAX), failures: uint }),
+  resigned: fields({
+    term,
+    members: wire.list(wire.nodeId, MEMBERS_MAX),
+    failures: uint,
+    backlogBytes: uint,
+  }),
 });
 const messages = wire.checksummed(wire.list(wire.tuple(message), MESSAGES_COUNT_MAX));
 

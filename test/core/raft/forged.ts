@@ -55,7 +55,7 @@ function forgedBody(random: Prng, target: TargetState): MessageBody {
     () => ({ type: "heartbeatResponse", readSeq: round() }),
     () => ({ type: "recoveryRequest", incarnation: random.pick(["", "x", "y".repeat(200)]) }),
     () => ({ type: "timeoutNow" }),
-    () => ({ type: "resigned", members: votes, failures: round() }),
+    () => ({ type: "resigned", members: votes, failures: round(), backlogBytes: round() }),
     () => ({ type: "commit", commit: index() }),
     () => ({ type: "higherTerm" }),
     () => {

@@ -248,7 +248,7 @@ export function parseBody(type: MessageBody["type"], fields: Fields): MessageBod
       return { type, meta: { ...last(), time, configuration } };
     }
     case "resigned":
-      return { type, members: parseNodes(text("members")), failures: 0 };
+      return { type, members: parseNodes(text("members")), failures: 0, backlogBytes: 0 };
     case "higherTerm":
     case "timeoutNow":
       return { type };

@@ -99,7 +99,11 @@ export const byType: Record<Exclude<Message["type"], "snapshot">, fc.Arbitrary<M
   commit: of("commit", { commit: index }),
   higherTerm: of("higherTerm", {}),
   timeoutNow: of("timeoutNow", {}),
-  resigned: of("resigned", { members: fc.subarray([n1, n2, n3]), failures: number }),
+  resigned: of("resigned", {
+    members: fc.subarray([n1, n2, n3]),
+    failures: number,
+    backlogBytes: number,
+  }),
   appendedNonVoting: of("appendedNonVoting", { matchIndex: index }),
   recoveryRequest: of("recoveryRequest", { incarnation: fc.stringMatching(/^[0-9a-f]{0,40}$/) }),
 } as Record<string, fc.Arbitrary<Message>> as never;

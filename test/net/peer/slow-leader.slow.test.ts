@@ -1,7 +1,7 @@
 /** A leader gives way to a majority with faster links. Raft and the real transport run together. */
 import { expect, test } from "vitest";
 import { type Member, type NarrowCluster, startCluster } from "./narrow-cluster.ts";
-import { LAYOUTS, Links } from "./narrow-layouts.ts";
+import { FAST, LAYOUTS, Links } from "./narrow-layouts.ts";
 
 const SLOW = { mbits: 1, queueBytes: 16 * 1024 };
 const WRITE_INTERVAL_MS = 200;
@@ -77,4 +77,36 @@ test("a leader stays if its backlog ends by itself", async () => {
   for (let count = 0; count < 50; count++) leader.propose(new Uint8Array(20_000));
   await cluster.network.run(20_000);
   expect([leader.raft.core.term, leader.committedBytes]).toEqual([1, 1_000_000]);
+});
+
+test("among equally slow members, recurring bursts cause one handover", async () => {
+  const links = new Links(SLOW, (from) => String(from));
+  await using cluster = await startCluster(3, links.topology);
+  const stop = keepWriting(cluster, 100);
+  const terms: number[] = [];
+  for (let burst = 0; burst < 4; burst++) {
+    leaderOf(cluster).propose(new Uint8Array(800_000));
+    await cluster.network.run(25_000);
+    terms.push(leaderOf(cluster).raft.core.term);
+  }
+  stop();
+  expect(terms).toEqual([2, 2, 2, 2]);
+  expect(leaderOf(cluster).committedBytes).toBeGreaterThan(3 * 800_000);
+});
+
+test("a successor that has carried the writes gives way if its link becomes slow", async () => {
+  const links = new Links(FAST, (from) => String(from));
+  await using cluster = await startCluster(3, links.topology);
+  const { network, members } = cluster;
+  const stop = keepWriting(cluster, 20_000);
+  for (let round = 0; round < 3; round++) {
+    const slow = leaderOf(cluster);
+    const uplink = links.topology(members.indexOf(slow), 0);
+    uplink.shape = SLOW;
+    await network.run(30_000, () => leaderOf(cluster) !== slow);
+    expect(leaderOf(cluster)).not.toBe(slow);
+    uplink.shape = FAST;
+    await network.run(15_000);
+  }
+  stop();
 });

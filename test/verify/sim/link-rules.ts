@@ -128,7 +128,7 @@ function outcomeOf({ nodes, writes }: LinkCluster): { applied: number; stored: n
 
 async function overload(cluster: LinkCluster): Promise<string> {
   const { random, nodes } = cluster;
-  const cause = random.pick(["disks", "rate", "rate", "clients", "clients"]);
+  const cause = random.pick(["disks", "rate", "rate", "clients", "clients", "bursts"]);
   const bytes = random.pick([10_000, 30_000]);
   const load = random.pick([0.7, 0.9, 1.2, 1.6, 3]);
   const writeMs = (bytes * (nodes.length - 1)) / BYTES_PER_MS_AND_MBIT;
@@ -142,6 +142,11 @@ async function overload(cluster: LinkCluster): Promise<string> {
   if (cause === "clients") {
     for (let at = 0; at < (load * TIMEOUT_MS) / writeMs; at++)
       cluster.writeInLoop(bytes, nodes[at % nodes.length]);
+  } else if (cause === "bursts") {
+    cluster.writeEvery(200, 100, nodes);
+    // Each large write occupies the leader's link for 8 s.
+    const burstBytes = (8_000 * BYTES_PER_MS_AND_MBIT) / (nodes.length - 1);
+    cluster.writeEvery(random.pick([20_000, 35_000]), burstBytes, nodes);
   } else {
     cluster.writeEvery(writeMs / load, bytes, nodes);
   }
