@@ -1,6 +1,7 @@
 /** A client for the etcd v3 JSON gateway, which etcd and Quorate both serve. Bytes are base64. */
 import { Buffer } from "node:buffer";
 import { json, text as readText } from "node:stream/consumers";
+import { interceptors } from "undici";
 import type { CallerOptions, CallOptions } from "../client/caller.ts";
 import { type Endpoint, parseEndpoint } from "../client/endpoint.ts";
 import { QuorateError } from "../client/error.ts";
@@ -76,6 +77,8 @@ interface Exchange {
 const STATUS_OK = 200;
 /** The maximum number of attempts per request. Endpoints are tried in rotation. */
 const ATTEMPTS = 20;
+/** A proxy in front of the gateway may redirect. The limit is that of `fetch`. */
+const REDIRECTS = { maxRedirections: 20 } as const;
 const RETRY_DELAY_MS = 250;
 /** The minimum timeout of an attempt. Normally the endpoints share the remaining time. */
 const ATTEMPT_MIN_MS = 1_000;
@@ -102,7 +105,7 @@ export class EtcdGateway {
   ) {
     this.#endpoints = endpoints;
     this.#timeoutMs = timeoutMs;
-    this.#http = new HttpClient(tls, timeoutMs);
+    this.#http = new HttpClient(tls, timeoutMs, interceptors.redirect(REDIRECTS));
   }
 
   /**

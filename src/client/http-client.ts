@@ -10,7 +10,7 @@ import type { Endpoint } from "./endpoint.ts";
 import { badResponseError, parseError, QuorateError } from "./error.ts";
 import { secureContextOf, type TlsOptions } from "./tls-options.ts";
 import { tlsProblem } from "./tls-problem.ts";
-import { type Agent, createAgent } from "./undici.ts";
+import { type Agent, createAgent, type Interceptor } from "./undici.ts";
 
 export interface HttpRequest {
   readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
@@ -61,12 +61,12 @@ export class HttpClient {
   readonly #agent: Agent;
 
   /** Throws TypeError if the TLS options are invalid. */
-  constructor(tls: TlsOptions = {}, timeoutMs = 0) {
+  constructor(tls: TlsOptions = {}, timeoutMs = 0, interceptor?: Interceptor) {
     const secureContext = secureContextOf(tls);
     const timeout = connectTimeoutMs(timeoutMs);
     const connect = { timeout, ...(secureContext !== null && { secureContext }) };
     // HTTP/1.1 costs a node less CPU than HTTP/2 for its HTTP API.
-    this.#agent = createAgent({ connect, headersTimeout: 0, allowH2: false });
+    this.#agent = createAgent({ connect, headersTimeout: 0, allowH2: false }, interceptor);
   }
 
   /**

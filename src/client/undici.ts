@@ -10,9 +10,11 @@ import UntypedAgent from "undici/lib/dispatcher/agent.js";
 
 export type Agent = Pick<FullAgent, "request" | "destroy">;
 
-export function createAgent(options: FullAgent.Options): Agent {
+export type Interceptor = Dispatcher.DispatcherComposeInterceptor;
+
+export function createAgent(options: FullAgent.Options, interceptor?: Interceptor): Agent {
   const agent = new (UntypedAgent as typeof FullAgent)(options);
   // The main module would add this method.
   agent.request = untypedRequest as Dispatcher["request"];
-  return agent;
+  return interceptor === undefined ? agent : agent.compose(interceptor);
 }
