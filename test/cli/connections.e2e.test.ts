@@ -115,14 +115,15 @@ test("pull --watch trusts the intermediate CA when a key could be that of a lock
   expect(running.stderr).toBe("");
 });
 
-test("export follows a proxy's redirect", async () => {
+test("export follows a proxy's redirect to the gateway", async () => {
   const [port] = await freePorts(1);
   const proxy = createServer((request, response) => {
     response.writeHead(308, { location: `${url}${request.url}` }).end();
   }).listen(port, "127.0.0.1");
   onTestFinished(() => void proxy.close());
+  await quorate(["set", "moved/key", "v", ...flagsFor(url, AUTHORITIES.root)]);
   const flags = flagsFor(`http://127.0.0.1:${port}`, AUTHORITIES.root);
-  const result = await quorate(["export", ...flags]);
+  const result = await quorate(["export", "moved/", ...flags]);
   expect(result, result.stderr).toMatchObject({ code: 0 });
-  expect(result.stdout).toContain("app/servers/1");
+  expect(result.stdout).toContain("moved/key");
 });
