@@ -90,6 +90,10 @@ export class Backend {
     return this.#startedService.members.self;
   }
 
+  get compactRevision(): number {
+    return this.#startedService.storeStatus().compactRevision;
+  }
+
   /** `revision` defaults to the store's current revision. */
   header(revision = this.#startedService.revision): Header {
     const { clusterId, own: memberId, encodedIds } = this.#currentIds();

@@ -223,7 +223,7 @@ class WatchStream {
     if (opened === "CLOSED") return this.#exchange.end(etcdError("stopped"));
     this.send({ header: this.backend.header(), watchId: watch.id, created: true });
     if (opened === "COMPACTED") {
-      return this.#sendCompacted(watch.id, service.storeStatus().compactRevision);
+      return this.#sendCompacted(watch.id, this.backend.compactRevision);
     }
     watch.opened = opened;
     this.#watches.set(watch.id, watch);
@@ -278,6 +278,7 @@ class WatchStream {
     const { revision } = this.#progress;
     this.#progress = null;
     if (revision === Number.POSITIVE_INFINITY) return;
+    for (const watch of this.#watches.values()) watch.resumeRevision = revision + 1;
     this.send({ header: this.backend.header(revision), watchId: NO_WATCH });
   }
 }
@@ -287,20 +288,25 @@ class StreamWatch implements WatchSink {
   readonly id: bigint;
   readonly #stream: WatchStream;
   readonly #encodedId: Uint8Array;
-  /** Only this flag is kept, because the request can be megabytes large. */
+  /** Only these flags are kept, because the request can be megabytes large. */
   readonly #wantsFragments: boolean;
+  readonly #wantsProgress: boolean;
   /** The buffered events of a revision that is larger than one message. */
   #parts: Uint8Array[] = [];
   readonly #releases: (() => void)[] = [];
   /** The first progress callback only signals the start of the watch, and is not sent. */
   #hasBegun = false;
   opened: OpenWatch | null = null;
+  /** The start revision with which etcd's Go client would create this watch again. */
+  resumeRevision: number;
 
   constructor(stream: WatchStream, id: bigint, request: WatchCreateRequest) {
     this.#stream = stream;
     this.id = id;
     this.#encodedId = encodeMessage(WatchResponseSchema, { watchId: id });
     this.#wantsFragments = request.fragment;
+    this.#wantsProgress = request.progressNotify;
+    this.resumeRevision = Number(request.startRevision) || stream.backend.service.revision;
   }
 
   drained(): void {
@@ -345,7 +351,9 @@ class StreamWatch implements WatchSink {
   }
 
   #send(fragment: Fragment, parts: readonly Uint8Array[]): boolean {
-    const header = this.#stream.headerOf(fragment.events.at(-1)?.version.modRevision ?? 0);
+    const revision = fragment.events.at(-1)?.version.modRevision ?? 0;
+    this.resumeRevision = revision + 1;
+    const header = this.#stream.headerOf(revision);
     // Concatenated protobuf messages decode as one message with all their fields.
     const only = parts.length === 1 ? parts[0] : undefined;
     if (only !== undefined && only.length <= UNRESERVED_BYTES_MAX) {
@@ -369,8 +377,15 @@ class StreamWatch implements WatchSink {
     const isFirst = !this.#hasBegun;
     this.#hasBegun = true;
     if (this.#stream.confirm(this, revision) || isFirst) return true;
+    // A program that has not asked for progress expects an event in each response.
+    if (!this.#wantsProgress && this.#canResume) return true;
+    this.resumeRevision = revision + 1;
     const header = this.#stream.backend.header(revision);
     return this.#stream.send({ header, watchId: this.id });
+  }
+
+  get #canResume(): boolean {
+    return this.resumeRevision >= this.#stream.backend.compactRevision;
   }
 
   /** A no-op, because the connection has its own keepalive. */

@@ -23,6 +23,8 @@ const CONTINUES = "continues";
 /** The call ends with an error after which its client signs in again and resumes. */
 const SIGN_IN = "asks for a sign-in";
 const DENIED = "is denied";
+/** Programs read the first event of each response, unless they have asked for progress. */
+const EMPTY = "gets a response without events";
 
 function outcomeOf(error: string) {
   if (/user name is empty|auth store is old|invalid auth token/.test(error)) return SIGN_IN;
@@ -58,6 +60,8 @@ function etcdWaiter(method) {
   };
 }
 
+const isEmpty = ({ events = [], created, canceled }) =>
+  events.length === 0 && !created && !canceled;
 const isAfter = (entry) => entry !== undefined && Buffer.from(entry.value).toString() === AFTER;
 
 /**
@@ -71,6 +75,7 @@ const CALLS = {
       requestUnion: { case: "createRequest", value: createRequest },
     });
     return () => {
+      if (call.received.some(isEmpty)) return EMPTY;
       if (call.received.some(({ events }) => isAfter(events[0]?.kv))) return CONTINUES;
       const canceled = call.received.find((response) => response.canceled);
       // etcd's clients do not resume a watch that was canceled, whatever the reason.
@@ -81,6 +86,9 @@ const CALLS = {
   gatewayWatch(app, name) {
     const text = send(app, "POST", "/v3/watch", { create_request: { key: btoa(`${name}/first`) } });
     return () => {
+      const lines = text().split("\n").slice(0, -1);
+      const responses = lines.flatMap((line) => JSON.parse(line).result ?? []);
+      if (responses.some(isEmpty)) return EMPTY;
       if (text().includes(btoa(AFTER))) return CONTINUES;
       if (text().includes('"canceled"')) return DENIED;
       return text().includes(`"code":${Code.unavailable}`) ? SIGN_IN : null;
@@ -204,21 +212,53 @@ test.each(EVENTS)("%s: a call with %s", async (_, credentials, steps, expected) 
   for (const name of ETCD_WAITERS) expect(service.locks.queues.has(`${name}/${LEASE}`)).toBe(true);
 });
 
-test("a watch that must sign in again can resume after a compaction", async () => {
+const createWatch = (key, startRevision = 0) => ({
+  requestUnion: {
+    case: "createRequest",
+    value: { key: Buffer.from(key), startRevision: BigInt(startRevision) },
+  },
+});
+
+test("a watch that must sign in again gets progress only if it needs it to resume", async () => {
   const app = await start("no credentials");
   const { service } = app.site;
-  const create = (key) => ({
-    requestUnion: { case: "createRequest", value: { key: Buffer.from(key) } },
-  });
-  const call = open(app, Watch.method.watch, create("a")).send(create("b"));
-  await call.response(1);
+  const put = async (key) => (await service.write(putOf(key, "1"), root())).revision;
+  const call = open(app, Watch.method.watch, createWatch("idle"));
+  const watch = async (key, startRevision?) => {
+    const at = call.received.length;
+    return (await call.send(createWatch(key, startRevision)).response(at)).watchId;
+  };
+  const needy = [(await call.response(0)).watchId, await watch("old event")];
+  await watch("recent event");
+  await put("old event");
+  await put("recent event");
+  await call.response(4);
+  // etcd's Go client resumes this watch at the revision of its creation, not at the next one.
+  needy.push(await watch("created before the compacted revision"));
+  const compacted = await put("other");
+  await watch("created at the compacted revision");
+  needy.push(await watch("starts before the compacted revision", compacted - 1));
+  await watch("starts at the compacted revision", compacted);
+  await service.write({ type: "compact", revision: compacted }, root());
+  const revision = BigInt(await put("other"));
+  await enable(app.site);
+  expect(await call.ended()).toMatchObject({ code: Code.unavailable });
+  expect(call.received.filter(isEmpty)).toMatchObject(
+    needy.map((watchId) => ({ watchId, header: { revision } })),
+  );
+});
+
+test("a watch that can resume from requested progress gets no further progress", async () => {
+  const app = await start("no credentials");
+  const { service } = app.site;
+  const call = open(app, Watch.method.watch, createWatch("idle"));
+  await call.response(0);
   const { revision } = await service.write(putOf("other", "1"), root());
+  await call.send({ requestUnion: { case: "progressRequest", value: {} } }).response(1);
   await service.write({ type: "compact", revision }, root());
   await enable(app.site);
   expect(await call.ended()).toMatchObject({ code: Code.unavailable });
-  expect(call.received.slice(2)).toMatchObject(
-    [0n, 1n].map((watchId) => ({ watchId, header: { revision: BigInt(revision) } })),
-  );
+  expect(call.received.filter(isEmpty)).toMatchObject([{ watchId: -1n }]);
 });
 
 test("calls whose credentials were ignored continue when authentication is enabled", async () => {
