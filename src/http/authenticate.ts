@@ -9,23 +9,24 @@ import { commonNameOf } from "../lib/tls.nodejs.ts";
 import { parseCredentials } from "../service/auth/credentials.ts";
 import type { KvService } from "../service/kv-service.ts";
 import { Client } from "../net/listener/client.ts";
+import type { RequestScope } from "../net/request/scope.ts";
 import { pathOf, urlOf } from "./url.ts";
 
 /**
  * Authenticates the request. Resolves to null if authentication is disabled, and rejects with a
- * ServiceError if the credentials are missing or invalid.
+ * ServiceError if the credentials are missing or invalid, or if `scope` closes while a password
+ * waits for its check.
  */
 export async function authenticate(
   { authenticator, permissions }: Pick<KvService, "authenticator" | "permissions">,
   request: FastifyRequest,
+  scope?: RequestScope,
 ): Promise<AuthInfo | null> {
   if (!authenticator.isEnabled) return null;
   const { raw, headers } = request;
   const client = Client.of(raw.socket).address;
-  const author = await authenticator.identify({
-    credentials: parseCredentials(headers.authorization, commonNameOf(raw.socket)),
-    client,
-  });
+  const credentials = parseCredentials(headers.authorization, commonNameOf(raw.socket));
+  const author = await authenticator.identify({ credentials, client }, scope);
   permissions.requireUser({ author, client }, () => attemptOf(request));
   return author;
 }

@@ -260,7 +260,7 @@ async function runHandler(handle: Handler, context: RouteContext): ReturnType<Ha
   } catch (error) {
     const needsAuth = error instanceof ServiceError && error.code === "AUTH_REQUIRED";
     if (!needsAuth || call.author !== null) throw error;
-    const author = await authenticate(service, request);
+    const author = await authenticate(service, request, call.scope);
     return handle({ ...context, call: withNewDeadline({ ...call, author }, timeoutMs) });
   }
 }

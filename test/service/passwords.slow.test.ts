@@ -23,11 +23,11 @@ function stopClock(): void {
 }
 
 test("an address that guesses passwords does not delay other addresses", async () => {
-  const passwords = passwordsBy({ ...nodeClock, after: (_, run) => nodeClock.after(0, run) });
+  const passwords = passwordsBy(nodeClock);
   const hash = hashOf("right");
   const order: string[] = [];
   const check = async (password: string, client: string) => {
-    const isRight = await passwords.check(ofAnn(password), hash, client);
+    const isRight = await passwords.check(ofAnn(password), hash, { client });
     order.push(`${client}: ${isRight}`);
   };
   const guesses = Array.from({ length: 8 }, (_, at) => check(`wrong ${at}`, "guesser"));
@@ -41,7 +41,7 @@ test("an address gets ten guesses, even if they are concurrent", async () => {
   // Stop the clock, because each second would allow one more guess.
   const passwords = passwordsBy({ ...nodeClock, now: () => 0 as Millis });
   const guesses = Array.from({ length: 30 }, (_, at) =>
-    passwords.check(ofAnn(`${at}`), null, "guesser"),
+    passwords.check(ofAnn(`${at}`), null, { client: "guesser" }),
   );
   const ends = await Promise.allSettled(guesses);
   expect(ends.filter(({ status }) => status === "fulfilled")).toHaveLength(10);
@@ -51,12 +51,14 @@ test("concurrent requests with the same password all succeed", async () => {
   const passwords = passwordsBy(nodeClock);
   const hash = hashOf("right");
   const requests = Array.from({ length: 1_000 }, () =>
-    passwords.check(ofAnn("right"), hash, "ann"),
+    passwords.check(ofAnn("right"), hash, { client: "ann" }),
   );
   expect(new Set(await Promise.all(requests))).toEqual(new Set([true]));
   // The password has changed meanwhile.
   const other = hashOf("other");
-  const [before, after] = [hash, other].map((each) => passwords.check(ofAnn("other"), each, "ann"));
+  const [before, after] = [hash, other].map((each) =>
+    passwords.check(ofAnn("other"), each, { client: "ann" }),
+  );
   expect([await before, await after]).toEqual([false, true]);
 });
 
@@ -97,23 +99,25 @@ test("retries of an old password are rate limited without blocking the new passw
   const passwords = passwordsBy(STOPPED_CLOCK);
   const hash = hashOf("new");
   for (let count = 0; count < 10; count++) {
-    expect(await passwords.check(ofAnn("old"), hash, "proxy")).toBe(false);
+    expect(await passwords.check(ofAnn("old"), hash, { client: "proxy" })).toBe(false);
   }
-  await expect(passwords.check(ofAnn("old"), hash, "proxy")).rejects.toMatchObject(LIMITED);
-  expect(await passwords.check(ofAnn("new"), hash, "proxy")).toBe(true);
-  expect(await passwords.check(ofAnn("old"), hashOf("old"), "proxy")).toBe(true);
+  await expect(passwords.check(ofAnn("old"), hash, { client: "proxy" })).rejects.toMatchObject(
+    LIMITED,
+  );
+  expect(await passwords.check(ofAnn("new"), hash, { client: "proxy" })).toBe(true);
+  expect(await passwords.check(ofAnn("old"), hashOf("old"), { client: "proxy" })).toBe(true);
 });
 
 test("guesses are limited per user, and to twenty per address", async () => {
   const passwords = passwordsBy(STOPPED_CLOCK);
   const guess = async (userOf: (at: number) => string) => {
     const guesses = Array.from({ length: 15 }, (_, at) =>
-      passwords.check({ user: userOf(at), password: `${at}` }, null, "proxy"),
+      passwords.check({ user: userOf(at), password: `${at}` }, null, { client: "proxy" }),
     );
     return (await Promise.allSettled(guesses)).filter(({ status }) => status === "fulfilled");
   };
   expect(await guess(() => "bob")).toHaveLength(10);
-  expect(await passwords.check(ofAnn("right"), hashOf("right"), "proxy")).toBe(true);
+  expect(await passwords.check(ofAnn("right"), hashOf("right"), { client: "proxy" })).toBe(true);
   expect(await guess((at) => `user ${at}`)).toHaveLength(10);
 });
 
@@ -137,6 +141,8 @@ test("a cached password is accepted during a flood of guesses, until it is chang
 test("a failed attempt does not retain the user name", async () => {
   const take = vi.spyOn(RateLimit.prototype, "take");
   onTestFinished(() => take.mockRestore());
-  await passwordsBy(nodeClock).check({ user: "\0".repeat(256), password: "" }, null, "a");
+  await passwordsBy(nodeClock).check({ user: "\0".repeat(256), password: "" }, null, {
+    client: "a",
+  });
   expect(take.mock.calls.map(([key]) => key.length <= 64)).toEqual([true, true, true]);
 });

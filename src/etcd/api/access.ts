@@ -5,6 +5,7 @@ import type { AuthRequest } from "../../service/auth/credentials.ts";
 import type { Gate } from "../../service/gate.ts";
 import { ServiceError } from "../../net/request/errors.ts";
 import { TIMEOUT_DEFAULT_MS } from "../../net/request/limits.ts";
+import type { RequestScope } from "../../net/request/scope.ts";
 import { etcdError } from "./errors.ts";
 import { Election } from "../proto/election_pb.ts";
 import { Auth, KV, Lease, Watch } from "../proto/etcd_pb.ts";
@@ -79,18 +80,18 @@ export class CallAccess {
   }
 
   /** Returns null if the call can start at once. Rejects with a ServiceError if it is refused. */
-  admit(method: DescMethod, request: AuthRequest): Promise<void> | null {
+  admit(method: DescMethod, request: AuthRequest, scope: RequestScope): Promise<void> | null {
     const { catchingUp } = this.#gate;
     if (catchingUp !== null && method.parent !== Health) {
-      return catchingUp().then(() => this.#identify(method, request));
+      return catchingUp().then(() => this.#identify(method, request, scope));
     }
-    return this.#needsUser(method) ? this.#identify(method, request) : null;
+    return this.#needsUser(method) ? this.#identify(method, request, scope) : null;
   }
 
-  async #identify(method: DescMethod, request: AuthRequest): Promise<void> {
+  async #identify(method: DescMethod, request: AuthRequest, scope: RequestScope): Promise<void> {
     if (!this.#needsUser(method)) return;
     const { authenticator, permissions } = this.#gate.open();
-    const author = await authenticator.identify(request).catch((error: unknown) => {
+    const author = await authenticator.identify(request, scope).catch((error: unknown) => {
       const isToken = error instanceof ServiceError && error.code === "INVALID_TOKEN";
       if (method === Watch.method.watch && isToken) return null;
       throw error;

@@ -186,7 +186,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
       this.#inbound.bufferCredentials(token.length + 2 * authorization.length);
     }
     if (this.#caller.needsLeader) this.#target.access.requireLeader();
-    return this.#target.access.admit(this.#target.served.method, this.#authRequest);
+    return this.#target.access.admit(this.#target.served.method, this.#authRequest, scope);
   }
 
   serve(): void {

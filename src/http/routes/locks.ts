@@ -107,6 +107,7 @@ export const lockRoutes = [
     async handle({ service, call, path, body, request }) {
       const { owner = generateOwner(call.idempotencyKey), ttl: ttlMs, wait: waitMs = 0 } = body;
       const keepsPlace = isPlaceKept(request.headers["quorate-keep-place"]) && waitMs > 0;
+      // Without the scope, because a waiter whose client is gone needs its user to delete its key.
       const signIn = () => authenticate(service, request);
       const wanted = { name: nameIn(path), owner, ttlMs, waitMs, keepsPlace, signIn };
       const held = await service.locks.acquire(wanted, call);

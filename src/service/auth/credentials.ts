@@ -12,6 +12,7 @@ import { asServiceError, ServiceError } from "../../net/request/errors.ts";
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import { nameToByteString } from "./names.ts";
 import { hashForEtcd, hashToken } from "./secrets.nodejs.ts";
+import type { Cancellation } from "./password-queue.ts";
 import { type Password, Passwords } from "./passwords.ts";
 import type { Permissions } from "./permissions.ts";
 import { type CachedCredential, CredentialCache } from "./credential-cache.ts";
@@ -86,8 +87,8 @@ export class Authenticator {
     return { user: nameToByteString(certificate), authRevision: Number.MAX_SAFE_INTEGER };
   }
 
-  /** Rejects with a ServiceError if the credentials are wrong. */
-  async identify(request: AuthRequest): Promise<AuthInfo | null> {
+  /** Rejects with a ServiceError if the credentials are wrong, or `scope` closes during a wait. */
+  async identify(request: AuthRequest, scope?: Cancellation): Promise<AuthInfo | null> {
     const known = this.known(request);
     if (known !== undefined) return known;
     const { credentials, client } = request;
@@ -100,7 +101,7 @@ export class Authenticator {
     await readBarrier.waitForReadIndex(
       callWithTimeout(this.#deps.timeouts.requestMs, clock).deadline,
     );
-    if (isPassword) return this.verify(password, client);
+    if (isPassword) return this.verify(password, client, scope);
     const author = this.known(request);
     if (author !== undefined) return author;
     const signed = token && (await this.#deps.signedTokens?.verify(token));
@@ -117,16 +118,17 @@ export class Authenticator {
   }
 
   /** Rejects with WRONG_PASSWORD for both a wrong password and an unknown user. */
-  async verify(given: Password, client: string): Promise<AuthInfo> {
+  async verify(given: Password, client: string, scope?: Cancellation): Promise<AuthInfo> {
     const { user, hash } = this.#accountOf(given.user);
     const credential = cacheKeyOf(given, client);
     // Capture the auth revision first, because the password may change during the check.
     const author = this.#authInfoOf({ user });
     const isKnown = this.#lookUpCache(credential) !== undefined;
+    const { password } = given;
     const isCorrect =
-      isKnown || (await this.#passwords.check({ user, password: given.password }, hash, client));
+      isKnown || (await this.#passwords.check({ user, password }, hash, { client, scope }));
     this.#deps.permissions.recordSignIn({ author, client }, isCorrect ? "ok" : "WRONG_PASSWORD");
-    if (isCorrect && lacksBcrypt(hash)) await this.#addBcrypt(author, given.password, hash);
+    if (isCorrect && lacksBcrypt(hash)) await this.#addBcrypt(author, password, hash);
     if (isCorrect) return isKnown ? author : this.#cache.add(credential, author);
     throw new ServiceError("WRONG_PASSWORD", "the user or the password is wrong");
   }

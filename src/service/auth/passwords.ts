@@ -3,8 +3,8 @@
  */
 import type { Clock } from "../../lib/clock.ts";
 import { RateLimit } from "../../lib/rate-limit.ts";
-import { FairShares } from "../../lib/fair-shares.ts";
 import { ServiceError } from "../../net/request/errors.ts";
+import { PasswordQueue, type Requester } from "./password-queue.ts";
 import { hashToken, verifyPassword, newToken } from "./secrets.nodejs.ts";
 
 export interface Password {
@@ -16,11 +16,7 @@ export interface Password {
 const FAILURES_PER_ACCOUNT = { perSecond: 1, burst: 10 } as const;
 /** The limit per address, across users. It is higher, so that one user cannot exhaust it. */
 const FAILURES_PER_ADDRESS = { perSecond: 2, burst: 20 } as const;
-/** The limit on queued checks. One address cannot fill the whole queue. */
-const WAITING_MAX = 100;
-/**
- * After a wrong password, the next check is delayed by this multiple of the failed check's time.
- */
+/** After a wrong password, the next hash is delayed by this multiple of the failed hash's time. */
 const FAILURE_DELAY_FACTOR = 2;
 /** The size limit of both caches. It equals the maximum number of users. */
 const CACHE_SIZE_MAX = 10_000;
@@ -45,33 +41,39 @@ export class Passwords {
    */
   readonly #failed = new Set<string>();
   readonly #repetitions = new RateLimit(FAILURES_PER_ACCOUNT);
-  readonly #queueSlots = new FairShares(WAITING_MAX);
-  /** The callbacks that start queued checks, by address. The first address is next. */
-  readonly #waiting = new Map<string, readonly (() => void)[]>();
-  /** Running and queued checks. After a restart, all requests from a client share one check. */
-  readonly #checks = new Map<string, Promise<boolean>>();
-  /** Fast hashes of verified passwords, because one user may connect from many addresses. */
-  readonly #verified = new Set<string>();
+  readonly #queue: PasswordQueue;
+  /**
+   * Whether a password was right, by a fast hash, because one user may connect from many addresses.
+   * It is read only when an attempt has its turn. An earlier answer would bypass the rate limits.
+   */
+  readonly #results = new Map<string, boolean>();
   readonly #secret = newToken();
-  #isChecking = false;
+  /** Resolves when the delay after the last wrong password is over. */
+  #failureDelay: Promise<void> = Promise.resolve();
 
   constructor(clock: Clock, compare: typeof verifyPassword = verifyPassword) {
     this.#clock = clock;
     this.#verifyPassword = compare;
+    this.#queue = new PasswordQueue(clock);
   }
 
   /**
    * Whether the password matches `hash`, which is null for an unknown user. Rejects with
-   * TOO_MANY_REQUESTS after many wrong passwords from this address, or if the queue is full.
+   * TOO_MANY_REQUESTS after many wrong passwords from this address, and like `PasswordQueue.run`.
    */
-  check(given: Password, hash: string | null, client: string): Promise<boolean> {
+  async check(
+    given: Password,
+    hash: string | null,
+    { client, scope }: Requester,
+  ): Promise<boolean> {
     const attempt = this.#attemptOf(given, hash, client);
     const { id } = attempt;
-    const current = this.#checks.get(id);
-    if (current !== undefined) return current;
-    const check = this.#check(given.password, hash, attempt).finally(() => this.#checks.delete(id));
-    this.#checks.set(id, check);
-    return check;
+    this.#checkLoginRateLimit(attempt);
+    if (this.#failed.has(id)) {
+      this.#repetitions.take(id, this.#clock.now());
+      return false;
+    }
+    return this.#queue.run({ id, client, scope, check: () => this.#check(given, hash, attempt) });
   }
 
   #attemptOf({ user, password }: Password, hash: string | null, client: string): Attempt {
@@ -81,33 +83,12 @@ export class Passwords {
     return { id, account: hashToken(JSON.stringify([client, user])), client };
   }
 
-  async #check(password: string, hash: string | null, attempt: Attempt): Promise<boolean> {
-    const { id, client } = attempt;
+  async #check(given: Password, hash: string | null, attempt: Attempt): Promise<boolean> {
+    // Other attempts from this address may have failed while this one was queued.
     this.#checkLoginRateLimit(attempt);
-    if (this.#failed.has(id)) {
-      this.#repetitions.take(id, this.#clock.now());
-      return false;
-    }
-    if (!this.#queueSlots.hasRoom(client))
-      throw rateLimited(1_000, "too many users are signing in at once");
-    this.#queueSlots.take(client);
-    await this.#waitInQueue(client);
-    let delayMs = 0;
-    try {
-      // Other attempts from this address may have failed while this one was queued.
-      this.#checkLoginRateLimit(attempt);
-      const startedAt = this.#clock.now();
-      const isCorrect = await this.#verify(password, hash);
-      const now = this.#clock.now();
-      if (!isCorrect) {
-        this.#recordFailure(attempt, now);
-        delayMs = FAILURE_DELAY_FACTOR * (now - startedAt);
-      }
-      return isCorrect;
-    } finally {
-      this.#queueSlots.release(client);
-      this.#clock.after(delayMs, () => this.#next());
-    }
+    const isCorrect = await this.#verify(given, hash);
+    if (!isCorrect) this.#recordFailure(attempt, this.#clock.now());
+    return isCorrect;
   }
 
   #recordFailure({ id, account, client }: Attempt, now: number): void {
@@ -118,31 +99,21 @@ export class Passwords {
     this.#failed.add(id);
   }
 
-  async #verify(password: string, hash: string | null): Promise<boolean> {
-    const id = hashToken(JSON.stringify([this.#secret, hash, password]));
-    if (this.#verified.has(id)) return true;
-    if (!(await this.#verifyPassword(password, hash))) return false;
-    if (this.#verified.size >= CACHE_SIZE_MAX) this.#verified.clear();
-    this.#verified.add(id);
-    return true;
-  }
-
-  /** Serves addresses round-robin, so that one that is guessing does not delay the others. */
-  #waitInQueue(client: string): Promise<void> {
-    return new Promise((begin) => {
-      this.#waiting.set(client, [...(this.#waiting.get(client) ?? []), begin]);
-      if (!this.#isChecking) this.#next();
-    });
-  }
-
-  #next(): void {
-    const [first] = this.#waiting;
-    this.#isChecking = first !== undefined;
-    if (first === undefined) return;
-    const [client, [begin, ...others]] = first;
-    this.#waiting.delete(client);
-    if (others.length > 0) this.#waiting.set(client, others);
-    begin?.();
+  async #verify({ user, password }: Password, hash: string | null): Promise<boolean> {
+    // As in an attempt's id, the name keeps unknown users from sharing a result.
+    const id = hashToken(JSON.stringify([this.#secret, user, hash, password]));
+    const known = this.#results.get(id);
+    if (known !== undefined) return known;
+    await this.#failureDelay;
+    const startedAt = this.#clock.now();
+    const isCorrect = await this.#verifyPassword(password, hash);
+    if (!isCorrect) {
+      const delayMs = FAILURE_DELAY_FACTOR * (this.#clock.now() - startedAt);
+      this.#failureDelay = new Promise((resolve) => this.#clock.after(delayMs, resolve));
+    }
+    if (this.#results.size >= CACHE_SIZE_MAX) this.#results.clear();
+    this.#results.set(id, isCorrect);
+    return isCorrect;
   }
 
   /** Throws a ServiceError if too many wrong passwords came from this address. */
@@ -158,11 +129,12 @@ export class Passwords {
           this.#accountFailures.waitMs(account, now),
           this.#addressFailures.waitMs(client, now),
         );
-    if (waitMs > 0) throw rateLimited(waitMs, "too many wrong passwords came from this address");
+    if (waitMs > 0) throw rateLimited(waitMs);
   }
 }
 
-function rateLimited(waitMs: number, why: string): ServiceError {
+function rateLimited(waitMs: number): ServiceError {
+  const text = "too many wrong passwords came from this address: wait before trying again";
   const details = { retry_after_ms: Math.ceil(waitMs) };
-  return new ServiceError("TOO_MANY_REQUESTS", `${why}: wait before trying again`, { details });
+  return new ServiceError("TOO_MANY_REQUESTS", text, { details });
 }

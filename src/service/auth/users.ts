@@ -4,7 +4,7 @@ import type { Token } from "../../core/kv/auth/tokens.ts";
 import type { AccessRequirement, Permission, Role, User } from "../../core/kv/auth/users.ts";
 import { FORMAT_5 } from "../../core/kv/format.ts";
 import type { KvStore } from "../../core/kv/store.ts";
-import { type Call, userOf } from "../../net/request/call.ts";
+import { type Call, userOf, withNewDeadline } from "../../net/request/call.ts";
 import { ServiceError } from "../../net/request/errors.ts";
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import { accessRefused, refusalError } from "../refusals.ts";
@@ -126,15 +126,18 @@ export class UserAdmin {
 
   /** Verifies the password, and resolves to a session token. */
   async login(password: Password, call: Call): Promise<string> {
-    const { store, readBarrier, authenticator, signedTokens } = this.#deps;
+    const { store, readBarrier, authenticator, signedTokens, clock } = this.#deps;
+    const timeoutMs = call.deadline - clock.now();
     authenticator.checkLoginRateLimit(password, call.client);
     await readBarrier.waitForReadIndex(call.deadline);
     if (!store.users.isEnabled)
       throw new ServiceError("AUTH_NOT_ENABLED", "there are no users yet");
-    const author = await authenticator.verify(password, call.client);
+    const author = await authenticator.verify(password, call.client, call.scope);
+    if (call.scope?.isClosed === true) throw cancelled();
     if (signedTokens !== null) return signedTokens.sign(author);
     const about = { user: author.user, purpose: null, ttlMs: this.#deps.sessionMs ?? SESSION_MS };
-    return this.#newToken(about, { ...call, author });
+    // As in etcd, the wait for the password check does not count against the write's timeout.
+    return this.#newToken(about, withNewDeadline({ ...call, author }, timeoutMs));
   }
 
   /** The result includes the token itself, which cannot be retrieved later. */
