@@ -1,6 +1,6 @@
 /** Identifies the user of a request, and audits a refusal. */
 import { unescape } from "node:querystring";
-import type { FastifyRequest } from "fastify";
+import type { FastifyReply, FastifyRequest } from "fastify";
 import type { AuthInfo } from "../core/kv/auth/users.ts";
 import { keyFromBytes } from "../core/kv/mvcc/key.ts";
 import { prefixRange } from "../core/kv/mvcc/query.ts";
@@ -8,7 +8,7 @@ import type { AuditAction } from "../service/audit.ts";
 import { commonNameOf } from "../lib/tls.nodejs.ts";
 import { parseCredentials } from "../service/auth/credentials.ts";
 import type { KvService } from "../service/kv-service.ts";
-import { Client } from "../net/listener/client.ts";
+import { abortResponse, allowIdle, Client } from "../net/listener/client.ts";
 import type { RequestScope } from "../net/request/scope.ts";
 import { pathOf, urlOf } from "./url.ts";
 
@@ -19,13 +19,15 @@ import { pathOf, urlOf } from "./url.ts";
  */
 export async function authenticate(
   { authenticator, permissions }: Pick<KvService, "authenticator" | "permissions">,
-  request: FastifyRequest,
+  { request, raw: response }: FastifyReply,
   scope?: RequestScope,
 ): Promise<AuthInfo | null> {
   if (!authenticator.isEnabled) return null;
   const { raw, headers } = request;
   const client = Client.of(raw.socket).address;
   const credentials = parseCredentials(headers.authorization, commonNameOf(raw.socket));
+  // A password can wait for its check for longer than the connection's idle timeout.
+  if (credentials.password !== undefined) allowIdle(response, () => abortResponse(response));
   const author = await authenticator.identify({ credentials, client }, scope);
   permissions.requireUser({ author, client }, () => attemptOf(request));
   return author;

@@ -120,8 +120,6 @@ export class HttpExchange implements RequestHandler {
     const { needs, gate } = this.#target;
     const service = needs === "service" ? gate.open() : gate.service;
     if (needs === "nothing" || service?.authenticator.isEnabled !== true) return null;
-    return authenticate(service, this.#request, this.scope).then(
-      (author) => (this.author = author),
-    );
+    return authenticate(service, this.#reply, this.scope).then((author) => (this.author = author));
   }
 }

@@ -253,14 +253,14 @@ function handlerFor({ gate, responder, clusterId }: ServiceDeps, declared: Route
 
 /** Runs the handler. If authentication was enabled meanwhile, authenticates and retries once. */
 async function runHandler(handle: Handler, context: RouteContext): ReturnType<Handler> {
-  const { service, call, request } = context;
+  const { service, call, reply } = context;
   const timeoutMs = call.deadline - performance.now();
   try {
     return await handle(context);
   } catch (error) {
     const needsAuth = error instanceof ServiceError && error.code === "AUTH_REQUIRED";
     if (!needsAuth || call.author !== null) throw error;
-    const author = await authenticate(service, request, call.scope);
+    const author = await authenticate(service, reply, call.scope);
     return handle({ ...context, call: withNewDeadline({ ...call, author }, timeoutMs) });
   }
 }

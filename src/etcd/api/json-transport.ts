@@ -4,7 +4,7 @@ import type { DescMessage } from "@bufbuild/protobuf";
 import type { Traffic } from "../../net/grpc/call.ts";
 import type { RpcCaller, RpcTransport } from "../../net/grpc/rpc.ts";
 import { Code, type RpcError } from "../../net/grpc/status.ts";
-import { abortResponse, onResponseClosed } from "../../net/listener/client.ts";
+import { abortResponse, allowIdle, onResponseClosed } from "../../net/listener/client.ts";
 import { TOKEN_CHALLENGE } from "../../net/listener/http-message.ts";
 import {
   UNRESERVED_BYTES_MAX,
@@ -82,7 +82,7 @@ export class JsonTransport implements RpcTransport {
     caller: RpcCaller,
     target: CallTarget & { readonly traffic: Traffic },
   ) {
-    const { served, access, traffic } = target;
+    const { served, traffic } = target;
     this.call = new EtcdCall(target, caller, this);
     const isBidi = served.method.methodKind === "bidi_streaming";
     this.requests = isBidi ? new RequestStream(this.call, traffic) : null;
@@ -92,9 +92,8 @@ export class JsonTransport implements RpcTransport {
     served.stats.started += 1;
     this.call.start();
     onResponseClosed(response, () => this.#onClose());
-    if (!access.isLongLived(served.method)) return;
-    // A watch or lock may be idle for a long time, so time out only if the client has unread data.
-    response.on("timeout", () => response.writableLength > 0 && this.abort());
+    // Besides watches and locks, any call can wait for long until its password is checked.
+    allowIdle(response, () => this.abort());
   }
 
   respond(message: Uint8Array): void {

@@ -104,11 +104,11 @@ export const lockRoutes = [
     successes: { 200: json(lock) },
     errors: [...WRITE_ERRORS, "READ_TIMEOUT", "LOCK_HELD", "NO_SPACE"],
     example: { url: "/v1/locks/deploy", body: { owner: "me", ttl: 30 } },
-    async handle({ service, call, path, body, request }) {
+    async handle({ service, call, path, body, request, reply }) {
       const { owner = generateOwner(call.idempotencyKey), ttl: ttlMs, wait: waitMs = 0 } = body;
       const keepsPlace = isPlaceKept(request.headers["quorate-keep-place"]) && waitMs > 0;
       // Without the scope, because a waiter whose client is gone needs its user to delete its key.
-      const signIn = () => authenticate(service, request);
+      const signIn = () => authenticate(service, reply);
       const wanted = { name: nameIn(path), owner, ttlMs, waitMs, keepsPlace, signIn };
       const held = await service.locks.acquire(wanted, call);
       return jsonResponse(serializeLock(held), replayHeaders(held));

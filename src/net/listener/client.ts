@@ -73,6 +73,11 @@ export function abortResponse(response: ServerResponse): void {
   else response.destroy();
 }
 
+/** For a request that may wait for long. `abort` is called only if its client does not read. */
+export function allowIdle(response: ServerResponse, abort: () => void): void {
+  response.on("timeout", () => response.writableLength > 0 && abort());
+}
+
 /** Runs a connection's event listener outside any request. An exception closes the connection. */
 export function guardConnection(
   guard: RequestGuard,

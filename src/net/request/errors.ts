@@ -153,3 +153,11 @@ export class NotLeaderError extends ServiceError {
     this.leaderUrl = leaderUrl;
   }
 }
+
+/** A password has waited too long for its check. */
+export class SignInTimeoutError extends ServiceError {
+  constructor() {
+    const text = "the password was not checked in time: too many users are signing in at once";
+    super("READ_TIMEOUT", text);
+  }
+}

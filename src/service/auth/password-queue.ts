@@ -1,7 +1,7 @@
 /** Runs password checks one at a time, and shares both the turns and the queue among addresses. */
 import { must } from "../../lib/assert.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { ServiceError } from "../../net/request/errors.ts";
+import { ServiceError, SignInTimeoutError } from "../../net/request/errors.ts";
 import { cancelled, type RequestScope } from "../../net/request/scope.ts";
 
 /** The limit on queued checks: about half of the open requests that the smallest node allows. */
@@ -81,7 +81,9 @@ export class PasswordQueue {
         resolve(outcome);
       };
       const waiter = { check, settle };
-      const stopTimer = this.#clock.after(WAIT_MS_MAX, () => settle(Promise.reject(timedOut())));
+      const stopTimer = this.#clock.after(WAIT_MS_MAX, () =>
+        settle(Promise.reject(new SignInTimeoutError())),
+      );
       const stopListening = scope?.onClose(() => settle(Promise.reject(cancelled())));
       waiters.add(waiter);
     });
@@ -133,10 +135,4 @@ export class PasswordQueue {
 function queueFull(): ServiceError {
   const text = "too many users are signing in at once: wait before trying again";
   return new ServiceError("TOO_MANY_REQUESTS", text, { details: { retry_after_ms: 1_000 } });
-}
-
-/** etcd's Go client opens its watches again after this error, but not after TOO_MANY_REQUESTS. */
-function timedOut(): ServiceError {
-  const text = "the password was not checked in time: too many users are signing in at once";
-  return new ServiceError("READ_TIMEOUT", text);
 }

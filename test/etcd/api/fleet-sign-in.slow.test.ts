@@ -2,10 +2,12 @@
 import crypto from "node:crypto";
 import { request } from "node:http";
 import { syncBuiltinESMExports } from "node:module";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { Auth } from "../../../src/etcd/proto/etcd_pb.ts";
 import { nodeClock } from "../../../src/lib/clock.nodejs.ts";
 import type { Millis } from "../../../src/lib/clock.ts";
+import { Code } from "../../../src/net/grpc/status.ts";
 import { within } from "../../service/lab.ts";
 import { until } from "../../support/until.ts";
 import { startEtcdSite } from "./etcd-site.ts";
@@ -13,6 +15,7 @@ import { RpcClient } from "./rpc-client.ts";
 
 const ROOT = { name: "root", password: "right" };
 const OK = "ok";
+const WAIT_MS_MAX = 300_000;
 
 /** `outcome` resolves to OK, or to a description of the failure. */
 interface SignIn {
@@ -56,8 +59,8 @@ const ALL_PROTOCOLS = Object.entries(PROTOCOLS);
 const addressOf = (host: number) => `127.0.${1 + Math.floor(host / 250)}.${1 + (host % 250)}`;
 
 /** Starts a node on which no password is hashed until `release` is called. */
-async function start() {
-  const site = await startEtcdSite();
+async function start(limits = {}) {
+  const site = await startEtcdSite({}, { limits });
   onTestFinished(() => site.close());
   await site.service.users.enable(ROOT.password, within(60_000));
   const { promise: released, resolve: release } = Promise.withResolvers<void>();
@@ -122,4 +125,32 @@ test.each(ALL_PROTOCOLS)("a sign-in over %s outlasts the request timeout", async
   onTestFinished(() => later.mockRestore());
   release();
   expect(await outcome).toBe(OK);
+});
+
+test.each(ALL_PROTOCOLS)("a sign-in over %s outlasts the idle timeout", async (_, signIn) => {
+  const socketTimeoutMs = 1_000;
+  const { url, release, arrived } = await start({ socketTimeoutMs });
+  const { outcome } = signIn(url, addressOf(0));
+  await arrived(1);
+  await sleep(1.5 * socketTimeoutMs);
+  release();
+  expect(await outcome).toBe(OK);
+});
+
+test("a sign-in that waits too long gets an error after which Go's watches try again", async () => {
+  const { url, release, arrived } = await start();
+  const first = PROTOCOLS.gRPC(url, addressOf(0));
+  await arrived(1);
+  const after = nodeClock.after.bind(nodeClock);
+  const sooner = vi.spyOn(nodeClock, "after");
+  sooner.mockImplementation((ms, run) => after(ms === WAIT_MS_MAX ? 0 : ms, run));
+  onTestFinished(() => sooner.mockRestore());
+  const client = new RpcClient(url, addressOf(1));
+  onTestFinished(() => client.close());
+  const status = await client.call(Auth.method.authenticate, ROOT);
+  release();
+  expect(await first.outcome).toBe(OK);
+  // etcd's Go client drops the code of each error whose message it knows.
+  const message = expect.not.stringContaining("etcdserver:");
+  expect(status).toEqual({ code: Code.unavailable, message });
 });
