@@ -7,7 +7,7 @@ import type { Input, Message, Ready, ProposalRefusal } from "../raft/message.ts"
 import { implausibleReason } from "../raft/plausibility.ts";
 import type { Raft } from "../raft/raft.ts";
 import type { RaftView } from "../raft/view.ts";
-import type { SlowLeaderEvent } from "../raft/slow-leader.ts";
+import type { SlowLeaderEvent } from "../raft/slow-leader-state.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { ChangeRefusal, ChangeAccepted } from "../raft/reconfigure.ts";
 import type { TransferRefusal } from "../raft/transfer.ts";

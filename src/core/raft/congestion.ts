@@ -7,25 +7,13 @@ import type { Core } from "./core.ts";
 import type { Progress } from "./progress.ts";
 import { isQuorum } from "./quorum.ts";
 import type { Leader } from "./role.ts";
+import type { Congestion, SlowLink } from "./slow-leader-state.ts";
 import { asIndex, type NodeId } from "./types.ts";
-
-/** `uplink`: entries leave too slowly. `downlink`: forwarded writes arrive too slowly. */
-export type SlowLink = "uplink" | "downlink";
 
 /** No single write is late on a link of this bandwidth, which is 10 Mbit/s. */
 const SUFFICIENT_BYTES_PER_MS = 1_250;
 /** Forwarded writes must be slow for this many request timeouts, which excuses a short burst. */
 const SLOW_FORWARDING_TIMEOUTS = 1.5;
-
-/** A period in which every quorum needs a congested link. */
-export interface Congestion {
-  since: number;
-  /** Since when slow forwarded writes alone have affected every quorum. */
-  forwardingSince: number;
-  /** The size of the largest entry of this period, among those up to `scannedIndex`. */
-  largestBytes: number;
-  scannedIndex: number;
-}
 
 /** A request from the follower has been arriving for `elapsedMs`. */
 export function noteSlowForward(core: Core, from: NodeId, elapsedMs: number): void {

@@ -19,7 +19,7 @@ import type { RaftOptions, SavedState } from "./options.ts";
 import { type ConfirmedRead, ReadQueue } from "./read-index.ts";
 import { Recovering } from "./recovering.ts";
 import type { Role } from "./role.ts";
-import type { Resignation, SlowLeaderEvent } from "./slow-leader.ts";
+import type { Resignation, SlowLeaderEvent } from "./slow-leader-state.ts";
 import type { Millis } from "../../lib/clock.ts";
 import {
   asIndex,

@@ -2,7 +2,7 @@
 import type { Millis } from "../../lib/clock.ts";
 import type { Entry } from "./entry.ts";
 import type { ConfirmedRead } from "./read-index.ts";
-import type { Series, SlowLeaderEvent } from "./slow-leader.ts";
+import type { Series, SlowLeaderEvent } from "./slow-leader-state.ts";
 import type { ClusterTime, HardState, Index, NodeId, SnapshotMeta, Term } from "./types.ts";
 
 /**

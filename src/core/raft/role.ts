@@ -1,7 +1,6 @@
 /** The role of a node in its term, and the state that belongs to that role. */
-import type { Congestion } from "./congestion.ts";
 import type { Progress } from "./progress.ts";
-import type { Trial } from "./slow-leader.ts";
+import type { Congestion, Trial } from "./slow-leader-state.ts";
 import type { Millis } from "../../lib/clock.ts";
 import type { ClusterTime, NodeId } from "./types.ts";
 

@@ -6,42 +6,14 @@
  * majority contains one of those, no majority is faster, and the leader stays.
  */
 import { timeoutsFor } from "../../lib/timeouts.ts";
-import { type SlowLink, slowLinkOf, trackCongestion } from "./congestion.ts";
+import { slowLinkOf, trackCongestion } from "./congestion.ts";
 import type { Core } from "./core.ts";
 import type { MessageOf } from "./message.ts";
 import { isQuorum } from "./quorum.ts";
 import type { Leader } from "./role.ts";
+import type { Series } from "./slow-leader-state.ts";
 import { mostUpToDate, startTransfer, stepDown } from "./transfer.ts";
-import { asIndex, type NodeId, type Term } from "./types.ts";
-
-/** An event for the operator's log. */
-export interface SlowLeaderEvent {
-  readonly cause: "disk" | SlowLink;
-  /** Null if the leader stays. */
-  readonly successor: NodeId | null;
-}
-
-/** The leaders that have resigned in a row. */
-export interface Series {
-  readonly members: readonly NodeId[];
-  /** How many series before this one have found no faster leader. */
-  readonly failures: number;
-  /** What the last of these leaders could not send in time. It is 0 if the cause was another. */
-  readonly backlogBytes: number;
-}
-
-/** A period without congestion, in which a leader can prove that it is faster. */
-export interface Trial {
-  readonly startedAt: number;
-  /** The leader's `proposedBytes` at that time. */
-  readonly proposedBytes: number;
-}
-
-/** The latest resignation that a node knows of. */
-export interface Resignation extends Series {
-  readonly term: Term;
-  readonly at: number;
-}
+import { asIndex, type NodeId } from "./types.ts";
 
 /**
  * For how many election timeouts the leader's disk may lag before leadership is transferred. This
