@@ -58,7 +58,10 @@ export function createPeerTransport(
     knownOf: (peer) => peerRegistry.get(peer),
     onUnreachable: (peer) => peerEvents.emit("unreachable", peer),
     onSnapshotProblem: throttled((problem: string) =>
-      log.warn(`a member cannot catch up, because its snapshot keeps failing: ${problem}`),
+      log.warn(
+        `a member cannot catch up, because its snapshot keeps failing: ${problem}. Check that ` +
+          "member, its link, and the limits of any proxy on the way",
+      ),
     ),
     onRefused: (peer, code, text) => {
       const advice = ADVICE[code] === undefined ? "" : `: ${ADVICE[code]}`;
