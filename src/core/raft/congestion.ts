@@ -2,6 +2,7 @@
  * Measures whether the leader's links make writes time out. Slow disks also delay commits, so the
  * transport must confirm that the bytes wait in the network.
  */
+import { must } from "../../lib/assert.ts";
 import { timeoutsFor } from "../../lib/timeouts.ts";
 import type { Core } from "./core.ts";
 import type { Progress } from "./progress.ts";
@@ -22,6 +23,20 @@ export function noteSlowForward(core: Core, from: NodeId, elapsedMs: number): vo
   const { catchUpMs, requestMs } = timeoutsFor(core.options.electionMs);
   // The mark lasts until the follower's next request can be as old.
   if (elapsedMs >= catchUpMs) progress.forwardsSlowlyUntil = core.now + requestMs / 2;
+}
+
+/** Small forwarded writes share a stream with the acknowledgements, so both are equally late. */
+export function noteCongestedFollower(core: Core, leader: Leader, from: NodeId): void {
+  must(leader.progress.get(from), "the follower is unknown").congestedAt = core.now;
+  noteSlowForward(core, from, commitWaitMs(core, leader));
+}
+
+/** Whether the leader has a quorum, but only with acknowledgements that wait for the network. */
+export function awaitsCongestedFollowers(core: Core, leader: Leader): boolean {
+  const isCongested = ({ congestedAt }: Progress): boolean =>
+    core.now - congestedAt < core.options.electionMs;
+  const hasQuorum = hasQuorumWithout(core, leader, () => false);
+  return hasQuorum && !hasQuorumWithout(core, leader, isCongested);
 }
 
 /** Updates `leader.congestion`. `stalledMs` is how long the process was just paused. */

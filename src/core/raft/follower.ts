@@ -63,7 +63,9 @@ export function onHeartbeat(core: Core, m: MessageOf<"heartbeat">): void {
   learnCommit(core, m.commit);
   if (core.isRolledBack) return;
   const { recovering } = core;
-  if (core.isParticipating) core.reply(m.from, { type: "heartbeatResponse", readSeq: m.readSeq });
+  const congested = core.options.isCongested?.(m.from) === true && { isCongested: true };
+  if (core.isParticipating)
+    core.reply(m.from, { type: "heartbeatResponse", readSeq: m.readSeq, ...congested });
   else if (recovering?.requestIndex === null)
     core.reply(m.from, { type: "recoveryRequest", incarnation: recovering.request.incarnation });
   // This response only shows that the node is alive. Append responses report the real match index.
@@ -139,6 +141,8 @@ export function onTimeoutNow(core: Core, m: MessageOf<"timeoutNow">): void {
   const { role } = core;
   if (role.kind === "leader") return onTakeoverRequest(core, role, m.from);
   if (role.kind !== "follower" || (role.leader !== null && role.leader !== m.from)) return;
+  // A follower's request for a takeover can arrive after this node has resigned.
+  if (abstainsFromCampaign(core)) return;
   if (core.mayCampaign && !core.diskHangsAt(core.now)) campaign(core, true);
 }
 

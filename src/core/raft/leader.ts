@@ -5,6 +5,7 @@
  * the last one.
  */
 import { assert, must } from "../../lib/assert.ts";
+import { noteCongestedFollower } from "./congestion.ts";
 import type { Core } from "./core.ts";
 import { type Entry, ENTRY_HEADER_BYTES, encodeRecoveryRequest } from "./entry.ts";
 import { memberOf, membersOf } from "./membership.ts";
@@ -182,6 +183,7 @@ export function onHeartbeatResponse(
   const progress = noteResponse(core, leader, m.from);
   if (progress === null) return;
   progress.readAcked = Math.max(progress.readAcked, m.readSeq);
+  if (m.isCongested === true) noteCongestedFollower(core, leader, m.from);
   // Recovery is complete, but the response that reported it was lost. A probe triggers another.
   if (progress.recoveringAs !== null && progress.mode === "replicate")
     progress.probeFrom(progress.nextIndex);

@@ -74,7 +74,12 @@ export type MessageBody =
     }
   /** An empty AppendEntries. Its response confirms the read round `readSeq` (read-index.ts). */
   | ({ readonly type: "heartbeat"; readonly commit: Index; readonly readSeq: number } & Timed)
-  | { readonly type: "heartbeatResponse"; readonly readSeq: number }
+  | {
+      readonly type: "heartbeatResponse";
+      readonly readSeq: number;
+      /** Whether the follower's messages to the leader wait for the network (congestion.ts). */
+      readonly isCongested?: boolean | undefined;
+    }
   /** The response of a recovering node to a heartbeat (recovering.ts). */
   | { readonly type: "recoveryRequest"; readonly incarnation: string }
   /**

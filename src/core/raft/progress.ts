@@ -53,6 +53,8 @@ export class Progress {
   heardAt: Millis;
   /** Until when the writes that the follower forwards count as slow (congestion.ts). */
   forwardsSlowlyUntil = 0;
+  /** When the follower last reported that its messages to the leader wait for the network. */
+  congestedAt = Number.NEGATIVE_INFINITY;
   /** The newest read round that the follower has confirmed. */
   readAcked = 0;
   /** Whether the follower was in the quorum that confirmed the last read round. */

@@ -23,6 +23,7 @@ export interface SlowLeaderEvent {
 
 /** The leaders that have resigned in a row. */
 export interface Series {
+  /** It is empty once a faster leader has been found. */
   readonly members: readonly NodeId[];
   /** How many series before this one have found no faster leader. */
   readonly failures: number;

@@ -66,8 +66,8 @@ export function resignFromSlowLink(core: Core, leader: Leader, stalledMs: number
 
 export function noteResignation(core: Core, m: MessageOf<"resigned">): void {
   const { members, failures, backlogBytes, term } = m;
-  // The copy on the main stream arrives behind the backlog.
-  if (term <= (core.resignation?.term ?? 0) || term < core.log.lastTerm) return;
+  // The message can arrive twice, and on a slow link even after this node has been elected.
+  if (term <= (core.resignation?.term ?? 0)) return;
   core.resignation = { members, failures, backlogBytes, term, at: core.now };
 }
 
@@ -101,17 +101,19 @@ function endSeriesIfFaster(core: Core, leader: Leader): void {
   const { proposedBytes } = leader;
   const trial = (leader.trial ??= { startedAt: now, proposedBytes });
   if (now - trial.startedAt < timeoutsFor(core.options.electionMs).silenceMs) return;
-  if (proposedBytes - trial.proposedBytes >= resignation.backlogBytes) core.resignation = null;
   leader.trial = null;
+  if (proposedBytes - trial.proposedBytes < resignation.backlogBytes) return;
+  core.resignation = { ...resignation, members: [], backlogBytes: 0 };
 }
 
 /** Links can recover unnoticed, so a new series starts after a backoff. */
 function seriesWithSelf(core: Core): Omit<Series, "backlogBytes"> {
   const { id, now, options, resignation, otherVoters } = core;
-  if (resignation === null) return { members: [id], failures: 0 };
+  const first = { members: [id], failures: 0 };
+  if (resignation === null || resignation.members.length === 0) return first;
   const { members, failures, at } = resignation;
   const backoffMs = 2 * timeoutsFor(options.electionMs).absenceMs * 2 ** failures;
-  if (now - at >= BACKOFF_RESET_FACTOR * backoffMs) return { members: [id], failures: 0 };
+  if (now - at >= BACKOFF_RESET_FACTOR * backoffMs) return first;
   if (now - at >= backoffMs)
     return { members: [id], failures: Math.min(failures + 1, BACKOFF_DOUBLINGS_MAX) };
   return { members: [...otherVoters.filter((voter) => members.includes(voter)), id], failures };

@@ -16,6 +16,7 @@
  * never deliver that snapshot. Once a write of the leader has hung for 21 election timeouts, the
  * quorum check ignores such followers. A leader that needs them then steps down.
  */
+import { awaitsCongestedFollowers } from "./congestion.ts";
 import type { Core } from "./core.ts";
 import type { MessageOf } from "./message.ts";
 import { tally } from "./quorum.ts";
@@ -62,5 +63,7 @@ export function onPollResponse(core: Core, role: Follower, m: MessageOf<"preVote
 export function onTakeoverRequest(core: Core, leader: Leader, from: NodeId): void {
   const isAhead = (leader.progress.get(from)?.ackedIndex ?? 0) > core.log.committed;
   const isStalled = core.commitTimer.stalledMs(core.now) >= core.options.electionMs;
-  if (isAhead && isStalled) startTransfer(core, from);
+  // On a slow link to the leader, the requests of followers without clients arrive first. Those may
+  // be slow too, so the leader resigns instead, which keeps track of the members that were tried.
+  if (isAhead && isStalled && !awaitsCongestedFollowers(core, leader)) startTransfer(core, from);
 }

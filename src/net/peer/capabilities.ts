@@ -13,7 +13,7 @@ const HEADERS = {
   readConfirmation: "quorate-read-confirmation",
   /** The peer reports how much of a stream it has read: see PROGRESS. */
   progress: "quorate-reports-progress",
-  /** The Raft message `resigned`. */
+  /** The Raft message `resigned`, and `isCongested` in the response to a heartbeat. */
   resignation: "quorate-resignation",
 } as const;
 

@@ -33,6 +33,7 @@ const entry = mapped(wire.sharedBytes, ({ bytes }: Entry) => bytes, decodeEntryC
 const entries = wire.list(entry, Number.POSITIVE_INFINITY);
 const append = fields({ term, prevIndex: index, prevTerm: term, commit: index, entries });
 const appended = fields({ term, matchIndex: index, hasWatchers: wire.optionalLast(bool) });
+const heartbeatResponse = fields({ term, readSeq: uint, isCongested: wire.optionalLast(bool) });
 
 const message = wire.variants({
   preVote: fields({ term, round: uint, lastIndex: index, lastTerm: term }),
@@ -43,7 +44,7 @@ const message = wire.variants({
   appended: appended as BodyCodec<"appended">,
   appendRejected: fields({ term, prevIndex: index, hint: index, hintTerm: term }),
   heartbeat: fields({ term, commit: index, readSeq: uint, time }) as BodyCodec<"heartbeat">,
-  heartbeatResponse: fields({ term, readSeq: uint }),
+  heartbeatResponse: heartbeatResponse as BodyCodec<"heartbeatResponse">,
   commit: fields({ term, commit: index }),
   higherTerm: fields({ term }),
   appendedNonVoting: fields({ term, matchIndex: index }),

@@ -127,7 +127,9 @@ export class MessageSender {
     const { capabilities } = this.#options.link;
     const known = capabilities.has("resignation")
       ? batch
-      : batch.filter(({ type }) => type !== "resigned");
+      : batch
+          .filter(({ type }) => type !== "resigned")
+          .map((m) => ({ ...m, isCongested: undefined }));
     const readsTimes = capabilities.has("clusterTime");
     const body = encodeMessages(readsTimes ? known : known.map((m) => ({ ...m, time: undefined })));
     this.#bytes += body.length;

@@ -95,7 +95,10 @@ export const byType: Record<Exclude<Message["type"], "snapshot">, fc.Arbitrary<M
   appended: of("appended", { matchIndex: index, hasWatchers: fc.constantFrom(true, undefined) }),
   appendRejected: of("appendRejected", { prevIndex: index, hint: index, hintTerm: term }),
   heartbeat: of("heartbeat", { commit: index, readSeq: number, time }),
-  heartbeatResponse: of("heartbeatResponse", { readSeq: number }),
+  heartbeatResponse: of("heartbeatResponse", {
+    readSeq: number,
+    isCongested: fc.constantFrom(true, undefined),
+  }),
   commit: of("commit", { commit: index }),
   higherTerm: of("higherTerm", {}),
   timeoutNow: of("timeoutNow", {}),

@@ -10,12 +10,13 @@ function leaderOf({ members }: NarrowCluster): Member | undefined {
   return members.find(({ raft }) => raft.core.role.kind === "leader");
 }
 
-/** Writes at the leader, or at the last two members in turn. Returns a function that stops. */
+/** Writes at the leader, or at the last majority in turn. Returns a function that stops. */
 function keepWriting(cluster: NarrowCluster, bytes: number, isForwarded = false): () => void {
+  const majority = (cluster.members.length + 1) / 2;
   let count = 0;
   const timer = setInterval(() => {
     const leader = leaderOf(cluster);
-    const writer = isForwarded ? cluster.members.at(-1 - (count++ % 2)) : leader;
+    const writer = isForwarded ? cluster.members.at(-1 - (count++ % majority)) : leader;
     if (writer === leader) leader?.propose(new Uint8Array(bytes));
     else if (leader !== undefined) void writer.forward(leader, new Uint8Array(bytes));
   }, WRITE_INTERVAL_MS);
@@ -26,25 +27,29 @@ test.each([
   { cause: "uplink", size: 3, slow: 1, bytes: 20_000 },
   { cause: "uplink", size: 5, slow: 2, bytes: 20_000 },
   { cause: "downlink", size: 3, slow: 1, bytes: 100_000 },
-])("$slow of $size members with a slow $cause give way", async ({ cause, size, slow, bytes }) => {
-  const links = new Links(SLOW, (from, to) => {
-    const member = cause === "uplink" ? from : to;
-    return member < slow ? String(member) : null;
-  });
-  await using cluster = await startCluster(size, links.topology);
-  const { network, members } = cluster;
-  const stop = keepWriting(cluster, bytes, cause === "downlink");
-  const isReplaced = () => members.indexOf(leaderOf(cluster)) >= slow;
-  await network.run(35_000, isReplaced);
-  expect(isReplaced()).toBe(true);
-  expect([...members[0].slowCauses]).toEqual([cause]);
-  await network.run(1_000);
-  const leader = leaderOf(cluster);
-  const before = leader.committedBytes;
-  await network.run(10 * WRITE_INTERVAL_MS);
-  stop();
-  expect(leader.committedBytes - before).toBeGreaterThanOrEqual(9 * bytes);
-});
+  { cause: "downlink", size: 5, slow: 2, bytes: 40_000 },
+])(
+  "$slow of $size with a slow $cause give way ($bytes bytes)",
+  async ({ cause, size, slow, bytes }) => {
+    const links = new Links(SLOW, (from, to) => {
+      const member = cause === "uplink" ? from : to;
+      return member < slow ? String(member) : null;
+    });
+    await using cluster = await startCluster(size, links.topology);
+    const { network, members } = cluster;
+    const stop = keepWriting(cluster, bytes, cause === "downlink");
+    const isReplaced = () => members.indexOf(leaderOf(cluster)) >= slow;
+    await network.run(35_000, isReplaced);
+    expect(isReplaced()).toBe(true);
+    expect([...members[0].slowCauses]).toEqual([cause]);
+    await network.run(1_000);
+    const leader = leaderOf(cluster);
+    const before = leader.committedBytes;
+    await network.run(10 * WRITE_INTERVAL_MS);
+    stop();
+    expect(leader.committedBytes - before).toBeGreaterThanOrEqual(9 * bytes);
+  },
+);
 
 test("among equally slow members, one leader resigns, and the next one stays", async () => {
   const links = new Links(SLOW, (from) => String(from));

@@ -4,6 +4,8 @@ import type { Socket } from "node:net";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { ForwardReply } from "../../../src/net/peer/call-schemas.ts";
 import type { Term } from "../../../src/core/raft/types.ts";
+import { decodeMessages } from "../../../src/net/peer/codec.ts";
+import { FrameReader } from "../../../src/net/peer/frames.ts";
 import { PeerCallError } from "../../../src/net/peer/peer-link.ts";
 import { type Admission, identityHeaders } from "../../../src/net/peer/identity.ts";
 import { appendOf, heartbeatOf, n1, n2 } from "./arbitrary.ts";
@@ -192,6 +194,30 @@ async function upgraded(server: RunningServer): Promise<Socket> {
   expect(answer.toString("latin1")).toMatch(/^HTTP\/1.1 101 /);
   return socket;
 }
+
+test("a peer without the capability hears nothing of resignations or congestion", async () => {
+  const envelope = { from: n1, to: n2 };
+  const received = [];
+  const old = await lab.raw((socket) => {
+    socket.once("data", () => {
+      const frames = new FrameReader();
+      socket.write(SWITCH);
+      socket.on("data", (chunk) => {
+        for (const { id, body } of frames.read(chunk))
+          if (id === 0) received.push(...decodeMessages(body, envelope));
+      });
+    });
+  });
+  const { transport } = lab.transport();
+  transport.setPeers(new Map([[n2, old.url]]));
+  const response = { ...envelope, type: "heartbeatResponse", term: 1, readSeq: 0 };
+  transport.send(n2, [
+    { ...envelope, type: "resigned", term: 1, members: [n1], failures: 0, backlogBytes: 1 },
+    { ...response, isCongested: true },
+  ]);
+  await until("the batch arrives", () => received.length > 0);
+  expect(received).toEqual([response]);
+});
 
 test("a request without an upgrade header gets a 426", async () => {
   const server = await lab.server();
