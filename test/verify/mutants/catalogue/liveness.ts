@@ -9,9 +9,7 @@ export const liveness: readonly Mutation[] = [
   {
     id: "E18-no-takeover",
     breaks: "No follower replaces a leader that cannot commit.",
-    edits: [
-      { file: takeover, from: "if (isAhead && isStalled) startTransfer(core, from);", to: "" },
-    ],
+    edits: [{ file: takeover, from: " startTransfer(core, from);", to: " return;" }],
   },
   {
     id: "E18-takeover-without-quorum",

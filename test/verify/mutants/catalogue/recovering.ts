@@ -46,10 +46,10 @@ export const recoveringNodes: readonly Mutation[] = [
     edits: [
       {
         file: follower,
-        from: "if (core.isParticipating) core.reply(m.from,",
+        from: "const congested =",
         to: `const { readSeq } = m;
   if (recovering !== null) core.reply(m.from, { type: "heartbeatResponse", readSeq });
-  if (core.isParticipating) core.reply(m.from,`,
+  const congested =`,
       },
     ],
   },
