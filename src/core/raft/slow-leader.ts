@@ -98,7 +98,10 @@ export function noteElected(core: Core): void {
 function endSeriesIfFaster(core: Core, leader: Leader): void {
   const { now, resignation } = core;
   if (resignation === null || resignation.backlogBytes === 0) return;
-  const { proposedBytes } = leader;
+  const { proposedBytes, progress } = leader;
+  // Its responses wait behind its backlog, so at first a predecessor gets no entries. That relieves
+  // the link of an equally slow leader.
+  if (resignation.members.some((id) => progress.get(id)?.mode === "probe")) leader.trial = null;
   const trial = (leader.trial ??= { startedAt: now, proposedBytes });
   if (now - trial.startedAt < timeoutsFor(core.options.electionMs).silenceMs) return;
   leader.trial = null;

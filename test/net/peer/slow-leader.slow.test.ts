@@ -65,6 +65,21 @@ test("among equally slow members, one leader resigns, and the next one stays", a
   expect([leaderOf(cluster), leader.raft.core.term]).toEqual([leader, term]);
 });
 
+test("an equally slow successor stays, although it first has one follower less", async () => {
+  const links = new Links(SLOW, (from) => String(from));
+  await using cluster = await startCluster(3, links.topology);
+  const { network, members } = cluster;
+  const stop = keepWriting(cluster, 20_000);
+  await network.run(30_000, () => leaderOf(cluster) !== members[0]);
+  members[0].isDown = true;
+  await network.run(15_000);
+  members[0].isDown = false;
+  await network.run(40_000);
+  stop();
+  expect([...leaderOf(cluster).slowCauses]).toEqual(["uplink"]);
+  expect(leaderOf(cluster).raft.core.term).toBe(2);
+});
+
 test("a leader stays if its link to a minority is slow", async () => {
   const links = new Links(SLOW, (_from, to) => (to === 2 ? "down" : null));
   await using cluster = await startCluster(3, links.topology);
