@@ -7,13 +7,30 @@ import { Client } from "./client.ts";
 export interface ConnectionLimit {
   /**
    * Counts the connection until it closes. If there is no room, it destroys the connection, or
-   * returns the response with which the caller must end it.
+   * returns the response that the caller must pass to `sendRefusal`.
    */
   admit(socket: Socket): string | null;
 }
 
 /** How long a refused connection stays open, so that the client can read the response. */
 const REFUSED_MS = 1_000;
+/** A refused client that sends nothing for this long gets the response anyway. */
+const REQUEST_WAIT_MS = REFUSED_MS / 2;
+
+/**
+ * Ends a refused connection when its request begins. Go's `net/http` discards a response that
+ * arrives earlier, and reports a closed connection instead.
+ */
+export function sendRefusal(socket: Socket, response: string): void {
+  const respond = (): void => {
+    clearTimeout(timer);
+    socket.off("data", respond).end(response);
+  };
+  const timer = setTimeout(respond, REQUEST_WAIT_MS);
+  socket.once("close", () => clearTimeout(timer));
+  // With unread input, closing would reset the connection, and the response could be lost.
+  socket.on("data", respond).resume();
+}
 
 /** How many refused connections may be open. Further ones are closed without a response. */
 export function maxRefusedConnections(connectionsMax: number): number {
@@ -21,8 +38,8 @@ export function maxRefusedConnections(connectionsMax: number): number {
 }
 
 /**
- * Refuses connections beyond `max` or beyond their address's share. They receive `refusal` before
- * any request is read.
+ * Refuses connections beyond `max` or beyond their address's share. They receive `refusal`, and
+ * their request is not parsed.
  */
 export function clientLimit(
   max: number,

@@ -10,7 +10,7 @@ import { nodeClock } from "../../lib/clock.nodejs.ts";
 import { Scheduler } from "../../lib/scheduler.ts";
 import { TransientMap, TransientSet } from "../../lib/transient-map.ts";
 import { guardConnection } from "./client.ts";
-import type { ConnectionLimit } from "./connection-limits.ts";
+import { type ConnectionLimit, sendRefusal } from "./connection-limits.ts";
 import { type Http2Options, Http2Server } from "./http2-server.ts";
 import { startTimeouts } from "./nodejs-internals.ts";
 import { createTlsAcceptor, registerPlaintext, type TlsOptions } from "./tls.ts";
@@ -216,8 +216,7 @@ export class Listener {
     this.#clearTimeout(tcp);
     this.#guarded(tcp, () => {
       const refusal = this.#refusals.get(tcp);
-      // With unread input, closing would reset the connection, and the response could be lost.
-      if (refusal !== undefined) socket.end(refusal).resume();
+      if (refusal !== undefined) sendRefusal(socket, refusal);
       else if (http2 === null) this.#options.app.server.emit("connection", socket);
       else http2.accept(socket);
     });

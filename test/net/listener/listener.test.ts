@@ -26,7 +26,12 @@ afterEach(async () => {
   for (const close of closers.splice(0)) await close();
 });
 
-function start({ max = 100, headersTimeout = 60_000, clock = nodeClock } = {}) {
+function start({
+  max = 100,
+  limit = clientLimit(max, (why) => why),
+  headersTimeout = 60_000,
+  clock = nodeClock,
+} = {}) {
   const app = Fastify({ http: { headersTimeout, connectionsCheckingInterval: 10 } });
   app.get("/", ({ raw }) => tlsConnectionOf(raw.socket)?.refusal?.code ?? "served");
   const http2 = {
@@ -35,7 +40,6 @@ function start({ max = 100, headersTimeout = 60_000, clock = nodeClock } = {}) {
     onRefused() {},
     report() {},
   };
-  const limit = clientLimit(max, (why) => why);
   const scheduler = new Scheduler(clock);
   const listener = new Listener({ app, http2, scheduler, limit, firstByteTimeoutMs: 60_000 });
   closers.push(() => listener.destroyConnections());
@@ -144,6 +148,20 @@ test("all addresses share the connection limit, which counts unfinished handshak
   expect(await exchange(connect(plain, host), GET)).toMatch(/^this node has reached its/);
   await Promise.all([listener.close(), once(silent, "close")]);
   await expect(once(connect(plain, host), "connect")).rejects.toThrow("ECONNREFUSED");
+});
+
+test("the refusal of a connection does not precede its request", async () => {
+  const { promise: hasResponded, resolve } = Promise.withResolvers();
+  const limit = {
+    admit(socket) {
+      // This runs before any timer.
+      resolve(setImmediate().then(() => socket.bytesWritten > 0));
+      return "refused";
+    },
+  };
+  const socket = connect(await start({ limit }).listener.listen({ host, port: 0 }), host);
+  expect(await hasResponded).toBe(false);
+  expect(await exchange(socket, GET)).toBe("refused");
 });
 
 test("a client that is refused at a TLS address can read the reason", async () => {
