@@ -22,7 +22,9 @@ const [unit] = blocksOf(page, "ini");
 /** The arguments of the unit's command for another folder, without and with its program. */
 function unitCommand(folder: string) {
   const line = /^ExecStart=quorate (.*)$/m.exec(unit)[1].replace("/etc/nginx/web", folder);
-  const [pull, program] = line.split(" -- ").map((part) => part.split(" "));
+  const wordsOf = (text: string) =>
+    text.match(/'[^']*'|\S+/g).map((word) => word.replaceAll("'", ""));
+  const [pull, program] = line.split(" -- ").map(wordsOf);
   return { pull, program };
 }
 
@@ -79,8 +81,8 @@ test("over TLS, CI needs rights only to the prefix, and the unit only to read it
   expect(filesOf(live)).toEqual(files);
 });
 
-/** Starts an nginx whose server includes the files in `web`. Returns the options that select it. */
-async function startNginx(folder: string, port: number): Promise<string[]> {
+/** Starts an nginx whose server includes the files in `web`. Returns a PATH that selects it. */
+async function startNginx(folder: string, port: number): Promise<string> {
   const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => {
     return `${name}_temp_path ${folder}/${name};`;
   });
@@ -98,7 +100,10 @@ async function startNginx(folder: string, port: number): Promise<string[]> {
     await exited;
   });
   await until("nginx has started", () => existsSync(join(folder, "pid")));
-  return options;
+  const script = `#!/bin/sh\nPATH='${process.env["PATH"]}' exec nginx ${options.join(" ")} "$@"\n`;
+  const bin = temporaryFolder();
+  writeFileSync(join(bin, "nginx"), script, { mode: 0o755 });
+  return `${bin}:${process.env["PATH"]}`;
 }
 
 test.skipIf(isProxyMissing("nginx"))(
@@ -107,12 +112,12 @@ test.skipIf(isProxyMissing("nginx"))(
     const cli = await CliFixture.start({ size: 3 });
     onTestFinished(() => cli.end());
     const [folder, source, [port]] = [temporaryFolder(), temporaryFolder(), await freePorts(1)];
-    const nginx = await startNginx(folder, port);
+    const PATH = await startNginx(folder, port);
     const { pull, program } = unitCommand(join(folder, "web"));
     // The leader is first, so that its death also ends the watch.
     const leader = await cli.cluster.leader();
     const env = { QUORATE_ENDPOINTS: `${leader.url},${cli.endpoints}`, QUORATE_TIMEOUT: "30s" };
-    const service = cli.start([...pull, "--", ...program, ...nginx], { env });
+    const service = cli.start([...pull, "--", ...program], { env: { ...env, PATH } });
     const serves = (text: string) =>
       until(`nginx serves ${text}`, async () => {
         const headers = { connection: "close" };
@@ -139,7 +144,8 @@ test.skipIf(isProxyMissing("nginx"))(
     await serves("blue");
     expect(service.stderr).not.toContain("exited with code");
 
-    const broken = await push("red", "no such directive;");
+    // `nginx -s reload` alone reports success for a zone that does not exist.
+    const broken = await push("red", "limit_req zone=missing;");
     await until("the reload fails", () => service.stderr.includes("exited with code 1"));
     await serves("blue");
     await undo(broken);

@@ -8,7 +8,8 @@ import { canMount, SmallDisk } from "../../support/small-disk.ts";
 import { eventually, until } from "../../support/until.ts";
 import { CliFixture } from "../fixture.ts";
 import { PROGRAM } from "../run.ts";
-import { filesOf, setKeys, skippedIn, writeFiles } from "./files.ts";
+import { filesOf, pulledFilesOf, setKeys, skippedIn, writeFiles } from "./files.ts";
+import { preloading } from "./pull-control.ts";
 
 let cli: CliFixture;
 beforeAll(async () => {
@@ -68,6 +69,19 @@ test.runIf(canMount())("a rename that fails halfway runs no program", async () =
   expect([code, stdout]).toEqual([6, ""]);
   expect(stderr).toMatch(/cannot replace .*\/b: .*; only some files have changed/);
   expect(filesOf(folder)).toEqual({ a: "new", b: "old", ".quorate-pending": "" });
+});
+
+test("a file system that cannot sync folders stops no pull, but a failed sync does", async () => {
+  await setKeys(cli, "smb/", { a: "1", "new/b": "1" });
+  const folder = join(temporaryFolder(), "new");
+  const pullWith = (code: string) => {
+    const options = preloading("fake-folder-sync.ts", { TEST_SYNC_ERROR: code });
+    return cli.run(["pull", "smb/", folder, "--", "true"], options);
+  };
+  expect(await pullWith("EINVAL")).toMatchObject({ code: 0, stderr: "" });
+  await setKeys(cli, "smb/", { a: "2" });
+  expect(await pullWith("EIO")).toMatchObject({ code: 3 });
+  expect(pulledFilesOf(folder)).toEqual({ a: "1", "new/b": "1" });
 });
 
 test.runIf(hasExfat)("names that differ only in case are skipped and named", async () => {

@@ -19,12 +19,21 @@ export function writeFiles(folder: string, files: Files): string {
 }
 
 /** All regular files, including those of the command itself. Links are not followed. */
-export function filesOf(folder: string, below = ""): Files {
+export function filesOf(folder: string): Files {
+  return filesBelow(folder, "", () => true);
+}
+
+/** The regular files without those of the command itself, which another pull may be changing. */
+export function pulledFilesOf(folder: string): Files {
+  return filesBelow(folder, "", (segment) => !segment.startsWith(".quorate"));
+}
+
+function filesBelow(folder: string, below: string, isRead: (segment: string) => boolean): Files {
   const files: Files = {};
-  for (const segment of readdirSync(pathOf(folder, below), "latin1")) {
+  for (const segment of readdirSync(pathOf(folder, below), "latin1").filter(isRead)) {
     const name = below + segment;
     const stats = lstatSync(pathOf(folder, name));
-    if (stats.isDirectory()) Object.assign(files, filesOf(folder, `${name}/`));
+    if (stats.isDirectory()) Object.assign(files, filesBelow(folder, `${name}/`, isRead));
     if (stats.isFile()) files[name] = readFileSync(pathOf(folder, name), "latin1");
   }
   return files;

@@ -6,6 +6,7 @@ import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
 import { eventually, until } from "../../support/until.ts";
 import { CliFixture } from "../fixture.ts";
 import { filesOf, putLock, setKeys, skippedIn } from "./files.ts";
+import { withStoppableTimers } from "./pull-control.ts";
 
 let cli: CliFixture;
 beforeAll(async () => {
@@ -52,6 +53,27 @@ test("changes and deletes arrive, but locks and equal values run nothing", async
   ]);
   command.signal("SIGTERM");
   expect((await command.ended).code).toBe(143);
+});
+
+test("only a round that would delete waits, so files outlast a change in steps", async () => {
+  await setKeys(cli, "s/", { a: "1", b: "1", c: "1" });
+  const folder = temporaryFolder();
+  const args = ["pull", "s/", folder, "--watch", "--delete"];
+  const { command, inNoTime } = withStoppableTimers(cli, args);
+  await command.printed('"created":3');
+  await inNoTime(async () => {
+    await setKeys(cli, "s/", { a: null, b: null, c: null });
+    await until("the prefix is empty", () => command.stderr.includes("waiting for keys"));
+    await setKeys(cli, "s/", { a: "2" });
+    // A watcher that does not wait has time to delete the other files.
+    await cli.run(["get", "s/a"]);
+    expect(filesOf(folder)).toEqual({ a: "1", b: "1", c: "1" });
+    const revision = await setKeys(cli, "s/", { b: "1", c: "1" });
+    await command.printed(`"updated":1,"deleted":0,"skipped":0,"revision":${revision}`);
+  });
+  await setKeys(cli, "s/", { c: null });
+  await until("the file is named", () => command.stderr.includes(`deleted ${folder}/c\n`));
+  expect(filesOf(folder)).toEqual({ a: "2", b: "1" });
 });
 
 test("revisions during a run are merged, even if they are compacted meanwhile", async () => {

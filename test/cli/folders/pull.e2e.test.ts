@@ -103,6 +103,17 @@ test("--dry-run lists what --delete removes, but not reserved or excluded names"
   expect(fs.readdirSync(folder)).not.toContain("gone");
 });
 
+test("deleted files are named on standard error, and the result stays one line", async () => {
+  const folder = writeFiles(temporaryFolder(), { "a/obstacle": "1", "old/two\nlines": "1" });
+  await setKeys(cli, "named/", { a: "1" });
+  const { code, stdout, stderr } = await pull("named/", folder, "--delete");
+  expect([code, JSON.parse(stdout).deleted]).toEqual([0, 2]);
+  expect(stderr.trimEnd().split("\n")).toEqual([
+    `quorate: deleted ${folder}/a/obstacle`,
+    `quorate: deleted ${folder}/old/two\\nlines`,
+  ]);
+});
+
 test("a prefix without a key for a file deletes nothing", async () => {
   const folder = writeFiles(temporaryFolder(), { a: "mine" });
   const codeOfPull = async () => (await pull("none/", folder, "--delete", "--exclude", "x")).code;

@@ -1,12 +1,27 @@
-/** For any folder and any keys, a push and a pull reproduce the files or name each exception. */
+/**
+ * For any folder and any keys, a push and a pull reproduce the files or name each exception. A pull
+ * that reports success has every file, also beside another pull, a watcher and an undo.
+ */
+import { chmodSync, statSync } from "node:fs";
 import { join } from "node:path";
 import * as fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
 import { sized } from "../../support/sized.ts";
+import { eventually } from "../../support/until.ts";
 import { CliFixture } from "../fixture.ts";
 import { printed } from "../run.ts";
-import { bytesOf, filesOf, keysOf, setKeys, skippedIn, writeFiles } from "./files.ts";
+import {
+  bytesOf,
+  filesOf,
+  keysOf,
+  pulledFilesOf,
+  revisionOf,
+  setKeys,
+  skippedIn,
+  writeFiles,
+} from "./files.ts";
+import { pausedAfter, withStoppableTimers } from "./pull-control.ts";
 
 let cli: CliFixture;
 beforeAll(async () => {
@@ -32,9 +47,13 @@ const content = fc.oneof(
 );
 const filter = (files, isKept) =>
   Object.fromEntries(Object.entries(files).filter(([name]) => isKept(name)));
-const folders = fc.dictionary(nameOf(segment), content, { maxKeys: 8 }).map((files) => {
-  return filter(files, (name) => !Object.keys(files).some((each) => each.startsWith(`${name}/`)));
-});
+const foldersOf = (segments) =>
+  fc.dictionary(nameOf(segments), content, { maxKeys: 8 }).map((files) => {
+    return filter(files, (name) => !Object.keys(files).some((each) => each.startsWith(`${name}/`)));
+  });
+const [folders, plainFolders] = [foldersOf(segment), foldersOf(common)];
+const numbered = (count: number) =>
+  Object.fromEntries(Array.from({ length: count }, (_, at) => [`many/${at}`, String(at)]));
 const keySets = fc.dictionary(nameOf(keySegment), content, { maxKeys: 8 });
 
 const isPushed = (name: string) => !/(^|\/)(\.git(\/|$)|\.quorate)/.test(name);
@@ -83,4 +102,82 @@ test("a push and a pull reproduce the files, and the undo restores the keys", as
     expect(await keysOf(cli, prefix)).toEqual({ ...given.keys });
   });
   await fc.assert(property, { seed: 1, numRuns: sized(50, 300) });
+});
+
+test("wherever two pulls overlap, one that reports success has every file", async () => {
+  let run = 0;
+  const cases = {
+    source: plainFolders,
+    target: plainFolders,
+    pauses: fc.tuple(fc.nat(24), fc.nat(12)),
+  };
+  const property = fc.asyncProperty(fc.record(cases), async ({ source, target, pauses }) => {
+    const [prefix, files] = [`overlap ${run++}/`, { ...source, ...numbered(8) }];
+    await setKeys(cli, prefix, files);
+    const folder = writeFiles(temporaryFolder(), target);
+    const args = ["pull", prefix, folder, "--delete"];
+    const first = await pausedAfter(cli, pauses[0], args);
+    const second = await pausedAfter(cli, pauses[1], args);
+    for (const finish of [first, second]) {
+      const { code, stderr } = await finish();
+      expect([0, 3, 6], stderr).toContain(code);
+      if (code === 0) expect(pulledFilesOf(folder)).toEqual(files);
+    }
+    expect((await cli.call(args)).code).toBe(0);
+    expect(filesOf(folder)).toEqual(files);
+  });
+  await fc.assert(property, { seed: 1, numRuns: sized(20, 200), endOnFailure: true });
+});
+
+test("a watcher keeps every file through undos, and beside a second pull", async () => {
+  const [prefix, folder] = ["watched/", temporaryFolder()];
+  const args = ["pull", prefix, folder, "--delete"];
+  // An undo of this many keys takes several steps.
+  const many = numbered(150);
+  const push = async (source: object, ...flags: string[]) => {
+    const from = writeFiles(temporaryFolder(), { ...source, ...many });
+    printed(
+      await cli.call(["push", from, prefix, "--delete", "--exclude=mark", "--yes", ...flags]),
+    );
+  };
+  const undo = async (revision: number) => {
+    printed(await cli.call(["undo", prefix, "--to", String(revision), "--yes"]));
+  };
+  const catchUp = async () => {
+    await setKeys(cli, prefix, { mark: String(await revisionOf(cli)) });
+    const keys = await keysOf(cli, prefix);
+    await eventually(() => expect(pulledFilesOf(folder)).toEqual(keys));
+  };
+  const pullBeside = async () => {
+    const { code } = await cli.call(args);
+    if (code === 0) expect(pulledFilesOf(folder)).toEqual(await keysOf(cli, prefix));
+    await catchUp();
+  };
+  await push({}, "--no-atomic");
+  const { inNoTime } = withStoppableTimers(cli, [...args, "--watch"]);
+  await catchUp();
+
+  const cases = {
+    source: plainFolders,
+    isUndone: fc.boolean(),
+    lost: fc.constantFrom("", "many/", "many/1"),
+  };
+  const property = fc.asyncProperty(fc.record(cases), async ({ source, isUndone, lost }) => {
+    const beforePush = await revisionOf(cli);
+    await push(source);
+    await pullBeside();
+    if (isUndone) await undo(beforePush).then(pullBeside);
+
+    // A file that was deleted and written again would have lost its mode.
+    const paths = Object.keys(pulledFilesOf(folder)).map((name) => join(folder, name));
+    for (const path of paths) chmodSync(path, 0o700);
+    const beforeLoss = await revisionOf(cli);
+    await inNoTime(async () => {
+      printed(await cli.call(["del", "--prefix", prefix + lost]));
+      await undo(beforeLoss);
+      await catchUp();
+    });
+    expect(paths.filter((path) => (statSync(path).mode & 0o777) !== 0o700)).toEqual([]);
+  });
+  await fc.assert(property, { seed: 1, numRuns: sized(8, 60), endOnFailure: true });
 });
