@@ -43,6 +43,23 @@ export class Folder {
     }
   }
 
+  /**
+   * Throws CommandError if one of these folders, or one above it, has been replaced, as by a link.
+   * Node.js has no `unlinkat`, so a link that appears after this check is still followed.
+   */
+  requireFolders(names: Iterable<string>): void {
+    const checked = new Set([""]);
+    for (const start of names) {
+      for (let name = start; !checked.has(name); name = parentOf(name)) {
+        checked.add(name);
+        // With its final slash, a link would be followed.
+        const entry = name.slice(0, -1);
+        if (unlessRefused(() => this.stat(entry))?.isDirectory() === true) continue;
+        throw new CommandError(`${this.display(entry)} is no longer a folder`, EXIT.failed);
+      }
+    }
+  }
+
   /** Differs once the folder has been replaced, or its link leads to another one. */
   identity(): string {
     const stats = unlessRefused(() => this.stat(""));
@@ -65,6 +82,11 @@ export class Folder {
     const text = `cannot ${action} ${this.display(name)}: ${getSystemErrorMessage(errno)}`;
     return new CommandError(text, EXIT.failed);
   }
+}
+
+/** The name of the folder that has an entry. */
+export function parentOf(name: string): string {
+  return name.slice(0, name.slice(0, -1).lastIndexOf("/") + 1);
 }
 
 /** Reads a file of `size` bytes. Returns null if it has another size by now. */

@@ -1,21 +1,13 @@
 /** Carries out the plan of a pull: stages all files, and only then changes the folder. */
-import {
-  accessSync,
-  constants,
-  mkdirSync,
-  renameSync,
-  rmdirSync,
-  rmSync,
-  unlinkSync,
-} from "node:fs";
+import { accessSync, constants, mkdirSync, renameSync, rmdirSync, unlinkSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { must } from "../../lib/assert.ts";
 import { syncDirectory } from "../../lib/files.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import type { Folder } from "./folder.ts";
+import { type Folder, parentOf } from "./folder.ts";
 import { isFolderName, textOfName } from "./names.ts";
 import type { PlannedEntry, PullPlan, Write } from "./pull-plan.ts";
-import { Staging, type StagingOptions } from "./staging.ts";
+import { removeLeftover, Staging, type StagingOptions } from "./staging.ts";
 
 export interface ApplyOptions extends Omit<StagingOptions, "skipped"> {
   /** Called once before the first change. */
@@ -28,10 +20,8 @@ export interface ApplyOptions extends Omit<StagingOptions, "skipped"> {
  */
 export async function applyPlan(plan: PullPlan, options: ApplyOptions): Promise<PullPlan> {
   const { folder } = options;
-  for (const name of plan.leftovers) {
-    const path = folder.pathOf(name);
-    attempt(folder, ["delete", name], () => rmSync(path, { recursive: true, force: true }));
-  }
+  folder.requireFolders(plan.leftovers.map(parentOf));
+  for (const name of plan.leftovers) removeLeftover(folder, name);
   if (plan.writes.length + plan.removals.length === 0) return plan;
   await createRoot(folder);
   requireRemovable(folder, removalsOf(plan));
@@ -41,6 +31,8 @@ export async function applyPlan(plan: PullPlan, options: ApplyOptions): Promise<
     staged = { ...plan, writes: await staging.stage(plan.writes) };
     if (staged.writes.length + staged.removals.length === 0) return staged;
     await options.beforeChange();
+    folder.requireFolders(foldersOf(staged));
+    staging.requireIntact();
     commit(folder, staged, staging);
   } finally {
     staging.remove();
@@ -51,6 +43,13 @@ export async function applyPlan(plan: PullPlan, options: ApplyOptions): Promise<
 
 export function removalsOf({ writes, removals }: PullPlan): PlannedEntry[] {
   return [...writes.flatMap(({ obstacles }) => obstacles), ...removals];
+}
+
+/** The existing folders that a plan changes or removes. */
+function foldersOf(plan: PullPlan): Set<string> {
+  const folders = new Set(plan.writes.map(({ parent }) => parent));
+  for (const { name } of removalsOf(plan)) folders.add(isFolderName(name) ? name : parentOf(name));
+  return folders;
 }
 
 async function createRoot(folder: Folder): Promise<void> {
@@ -126,8 +125,4 @@ function attempt(
   } catch (error) {
     throw folder.failure(action, name, error);
   }
-}
-
-function parentOf(name: string): string {
-  return name.slice(0, name.slice(0, -1).lastIndexOf("/") + 1);
 }

@@ -39,7 +39,7 @@ export interface PullPlan {
   readonly writes: Write[];
   /** A folder follows its content. */
   readonly removals: PlannedEntry[];
-  /** The staging folders of a pull that was killed. */
+  /** The staging folders of other pulls, which have probably been killed. */
   readonly leftovers: string[];
   readonly skipped: Map<string, SkipReason>;
 }

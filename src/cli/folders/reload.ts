@@ -13,6 +13,8 @@ export class Reload {
   readonly #session: Session;
   readonly #folder: Folder;
   readonly #words: readonly string[];
+  /** Kept beside the file, which an overlapping pull removes after its own program. */
+  #hasMarked = false;
 
   constructor(session: Session, folder: Folder, words: readonly string[]) {
     this.#session = session;
@@ -30,14 +32,17 @@ export class Reload {
     } catch (error) {
       throw this.#folder.failure("write", PENDING, error);
     }
+    this.#hasMarked = true;
   }
 
   /** Must be called only while the folder holds a whole revision. Resolves to the exit code. */
   async runIfPending(): Promise<number> {
-    if (this.#words.length === 0 || !this.#isPending) return EXIT.done;
+    if (this.#words.length === 0) return EXIT.done;
+    if (!this.#hasMarked && !this.#isPending) return EXIT.done;
     const { environment: env, warn } = this.#session;
     const code = await runProgram(this.#words, { env, warn });
     if (code !== EXIT.done) return code;
+    this.#hasMarked = false;
     try {
       await rm(this.#folder.pathOf(PENDING), { force: true });
       await syncDirectory(this.#folder.pathOf(""));

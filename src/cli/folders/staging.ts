@@ -12,15 +12,17 @@ import {
   fsync,
   mkdirSync,
   openSync,
+  renameSync,
   rmSync,
   type Stats,
   writeFileSync,
 } from "node:fs";
 import { promisify } from "node:util";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
+import { CommandError, EXIT } from "../exit.ts";
 import type { Progress } from "../progress.ts";
 import { pluralize } from "../units.ts";
-import { type Folder, isRefusedName } from "./folder.ts";
+import { type Folder, isRefusedName, parentOf } from "./folder.ts";
 import type { SkipReason } from "./names.ts";
 import { type NewEntry, STAGING, type Write } from "./pull-plan.ts";
 
@@ -42,7 +44,7 @@ const PERMISSIONS = 0o7777;
 export class Staging {
   readonly #options: StagingOptions;
   readonly #folder: Folder;
-  readonly #segment = STAGING + randomBytes(RANDOM_BYTES).toString("hex");
+  readonly #segment = newSegment();
   /** The folders that have a staging folder. */
   readonly #parents = new Set<string>();
   /** The descriptors of the entries that are not synced yet, by name. */
@@ -57,12 +59,27 @@ export class Staging {
   /** Returns the writes without their skipped entries. Rejects with CommandError. */
   async stage(writes: readonly Write[]): Promise<Write[]> {
     const staged: Write[] = [];
-    for (const write of writes) {
-      const entries = await this.#stageEntries(write);
-      if (entries.length > 0) staged.push({ ...write, entries });
+    try {
+      for (const write of writes) {
+        const entries = await this.#stageEntries(write);
+        if (entries.length > 0) staged.push({ ...write, entries });
+      }
+      await this.#sync();
+    } catch (error) {
+      // A lost staging folder is the better explanation.
+      if (error instanceof CommandError) this.requireIntact();
+      throw error;
     }
-    await this.#sync();
     return staged;
+  }
+
+  /** Throws CommandError if another pull has taken a staging folder for a leftover. */
+  requireIntact(): void {
+    for (const parent of this.#parents) {
+      if (unlessRefused(() => this.#folder.stat(parent + this.#segment)) !== null) continue;
+      const text = `the files staged in ${this.#folder.display(parent)} are gone`;
+      throw new CommandError(`${text}; is another pull writing there?`, EXIT.failed);
+    }
   }
 
   /** The name under which an entry is staged. */
@@ -138,6 +155,7 @@ export class Staging {
   /** Only its owner can enter a staging folder, as a secret gets its mode after its content. */
   #prepare(parent: string): void {
     if (this.#parents.has(parent)) return;
+    this.#folder.requireFolders([parent]);
     try {
       mkdirSync(this.#folder.pathOf(parent + this.#segment), { mode: 0o700 });
     } catch (error) {
@@ -159,6 +177,22 @@ export class Staging {
     for (const result of results) if (result.status === "rejected") throw result.reason;
     this.#options.signal.throwIfAborted();
   }
+}
+
+/**
+ * Removes the staging folder of another pull, if the user may. That pull may still run. The rename
+ * takes all its files at once, so it fails instead of putting a part of them in place.
+ */
+export function removeLeftover(folder: Folder, name: string): void {
+  const taken = folder.pathOf(parentOf(name) + newSegment());
+  unlessRefused(() => {
+    renameSync(folder.pathOf(name), taken);
+    rmSync(taken, { recursive: true, force: true });
+  });
+}
+
+function newSegment(): string {
+  return STAGING + randomBytes(RANDOM_BYTES).toString("hex");
 }
 
 /** A change of the owner clears the set-id bits, so it comes first. */
