@@ -1,8 +1,9 @@
 /** A folder on disk, whose entries are addressed by their names. See `names.ts`. */
 import { Buffer } from "node:buffer";
 import { closeSync, constants, lstatSync, openSync, readdirSync, readSync } from "node:fs";
-import type { Stats } from "node:fs";
+import type { PathLike, Stats } from "node:fs";
 import { getSystemErrorMessage } from "node:util";
+import { syncDirectory } from "../../lib/files.nodejs.ts";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { displayValue } from "../output.ts";
@@ -104,8 +105,25 @@ export function readWholeFile(path: Buffer, size: number): Buffer | null {
   }
 }
 
+/** Syncs a folder, unless its file system cannot do that. */
+export async function syncFolder(path: PathLike): Promise<void> {
+  try {
+    await syncDirectory(path);
+  } catch (error) {
+    if (!isUnsupportedSync(error)) throw error;
+  }
+}
+
+/** Some file systems, such as those of SMB mounts, sync files but no folders. */
+export function isUnsupportedSync(error: unknown): boolean {
+  return hasCode(error, "EINVAL", "ENOTSUP");
+}
+
 /** Whether an error says that the file system cannot hold the name. */
 export function isRefusedName(error: unknown): boolean {
-  const { code = "" } = error as NodeJS.ErrnoException;
-  return ["ENAMETOOLONG", "EILSEQ", "EINVAL"].includes(code);
+  return hasCode(error, "ENAMETOOLONG", "EILSEQ", "EINVAL");
+}
+
+export function hasCode(error: unknown, ...codes: readonly string[]): boolean {
+  return codes.includes((error as NodeJS.ErrnoException).code ?? "");
 }

@@ -2,9 +2,8 @@
 import { accessSync, constants, mkdirSync, renameSync, rmdirSync, unlinkSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { must } from "../../lib/assert.ts";
-import { syncDirectory } from "../../lib/files.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { type Folder, parentOf } from "./folder.ts";
+import { type Folder, parentOf, syncFolder } from "./folder.ts";
 import { isFolderName, textOfName } from "./names.ts";
 import type { PlannedEntry, PullPlan, Write } from "./pull-plan.ts";
 import { removeLeftover, Staging, type StagingOptions } from "./staging.ts";
@@ -58,7 +57,7 @@ async function createRoot(folder: Folder): Promise<void> {
     const first = mkdirSync(textOfName(folder.root), { recursive: true });
     if (first === undefined) return;
     for (let path = root; path.length >= resolve(first).length; path = dirname(path)) {
-      await syncDirectory(dirname(path));
+      await syncFolder(dirname(path));
     }
   } catch (error) {
     throw folder.failure("create", "", error);
@@ -104,7 +103,7 @@ async function syncParents(folder: Folder, plan: PullPlan): Promise<void> {
   for (const { name } of plan.removals) parents.add(parentOf(name));
   for (const { name } of plan.removals) parents.delete(name);
   for (const parent of parents) {
-    await syncDirectory(folder.pathOf(parent)).catch((error: unknown) => {
+    await syncFolder(folder.pathOf(parent)).catch((error: unknown) => {
       throw folder.failure("sync", parent, error);
     });
   }

@@ -1,10 +1,9 @@
 /** The program of a pull, and the file that says that it has yet to succeed. */
 import { rm, writeFile } from "node:fs/promises";
-import { syncDirectory } from "../../lib/files.nodejs.ts";
 import { EXIT } from "../exit.ts";
 import { runProgram } from "../run-program.ts";
 import type { Session } from "../session.ts";
-import type { Folder } from "./folder.ts";
+import { type Folder, syncFolder } from "./folder.ts";
 
 const PENDING = ".quorate-pending";
 
@@ -28,7 +27,7 @@ export class Reload {
     try {
       // The exclusive flag never follows a link.
       if (!this.#isPending) await writeFile(this.#folder.pathOf(PENDING), "", { flag: "wx" });
-      await syncDirectory(this.#folder.pathOf(""));
+      await syncFolder(this.#folder.pathOf(""));
     } catch (error) {
       throw this.#folder.failure("write", PENDING, error);
     }
@@ -45,7 +44,7 @@ export class Reload {
     this.#hasMarked = false;
     try {
       await rm(this.#folder.pathOf(PENDING), { force: true });
-      await syncDirectory(this.#folder.pathOf(""));
+      await syncFolder(this.#folder.pathOf(""));
     } catch (error) {
       warn(`${this.#folder.failure("delete", PENDING, error).message}; the program may run again`);
     }

@@ -22,8 +22,8 @@ import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import type { Progress } from "../progress.ts";
 import { pluralize } from "../units.ts";
-import { type Folder, isRefusedName, parentOf } from "./folder.ts";
-import type { SkipReason } from "./names.ts";
+import { type Folder, hasCode, isRefusedName, isUnsupportedSync, parentOf } from "./folder.ts";
+import { isFolderName, type SkipReason } from "./names.ts";
 import { type NewEntry, STAGING, type Write } from "./pull-plan.ts";
 
 export interface StagingOptions {
@@ -133,7 +133,7 @@ export class Staging {
       if (bytes === null) mkdirSync(path);
       else file = openSync(path, "wx");
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === "EEXIST") return "collision";
+      if (hasCode(error, "EEXIST")) return "collision";
       if (isRefusedName(error)) return "invalid_name";
       throw this.#folder.failure("write", name, error);
     }
@@ -171,7 +171,10 @@ export class Staging {
       files.map(([name, file]) =>
         promisify(fsync)(file)
           .finally(() => closeSync(file))
-          .catch((error: unknown) => Promise.reject(this.#folder.failure("write", name, error))),
+          .catch((error: unknown) => {
+            if (isFolderName(name) && isUnsupportedSync(error)) return;
+            throw this.#folder.failure("write", name, error);
+          }),
       ),
     );
     for (const result of results) if (result.status === "rejected") throw result.reason;
