@@ -5,7 +5,7 @@
 import type { Stats } from "node:fs";
 import type { Progress } from "../progress.ts";
 import { pluralize } from "../units.ts";
-import { type Folder, readWholeFile } from "./folder.ts";
+import { type Folder, hasCode, readWholeFile } from "./folder.ts";
 import { isFolderNode, type KeyNode } from "./key-tree.ts";
 import { fold, isTooDeep, resemblesReserved, segmentsOf, type SkipReason } from "./names.ts";
 
@@ -158,7 +158,13 @@ class Planner {
   #hasContent(name: string, { size }: Stats, bytes: Uint8Array | null): boolean {
     if (bytes?.length !== size) return false;
     this.#current = name;
-    return readWholeFile(this.#folder.pathOf(name), size)?.equals(bytes) === true;
+    try {
+      return readWholeFile(this.#folder.pathOf(name), size)?.equals(bytes) === true;
+    } catch (error) {
+      // A rename needs no permission for the file that it replaces.
+      if (hasCode(error, "EACCES")) return false;
+      throw error;
+    }
   }
 
   /** The file system takes the name for an entry with another spelling. */
@@ -223,10 +229,22 @@ class Planner {
       removals.push({ name, isListed: true });
       return true;
     }
-    const results = this.#list(`${name}/`).map((each) => this.#remove(`${name}/${each}`, removals));
+    const segments = this.#listForRemoval(name);
+    if (segments === null) return false;
+    const results = segments.map((each) => this.#remove(`${name}/${each}`, removals));
     if (results.includes(false)) return false;
     removals.push({ name: `${name}/`, isListed: results.length === 0 });
     return true;
+  }
+
+  /** Returns null for the `lost+found` at the top of a disk, which only root may read. */
+  #listForRemoval(name: string): string[] | null {
+    try {
+      return this.#list(`${name}/`);
+    } catch (error) {
+      if (hasCode(error, "EACCES") && segmentsOf(name).at(-1) === "lost+found") return null;
+      throw error;
+    }
   }
 
   /** Whether an entry that exists has exactly this name. */

@@ -4,19 +4,7 @@
  * files have their final names there, so the file system reports the names that it cannot hold.
  */
 import { randomBytes } from "node:crypto";
-import {
-  closeSync,
-  fchmodSync,
-  fchownSync,
-  fstatSync,
-  fsync,
-  mkdirSync,
-  openSync,
-  renameSync,
-  rmSync,
-  type Stats,
-  writeFileSync,
-} from "node:fs";
+import { closeSync, fsync, mkdirSync, openSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { promisify } from "node:util";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
@@ -24,6 +12,7 @@ import type { Progress } from "../progress.ts";
 import { pluralize } from "../units.ts";
 import { type Folder, hasCode, isRefusedName, isUnsupportedSync, parentOf } from "./folder.ts";
 import { isFolderName, type SkipReason } from "./names.ts";
+import { copyOwnerAndMode } from "./pull-ownership.ts";
 import { type NewEntry, STAGING, type Write } from "./pull-plan.ts";
 
 export interface StagingOptions {
@@ -39,7 +28,6 @@ const RANDOM_BYTES = 4;
 export const STAGING_PATH_BYTES = STAGING.length + 2 * RANDOM_BYTES + 1;
 /** The number of files that are synced together, which lets the file system share its work. */
 const OPEN_FILES_MAX = 64;
-const PERMISSIONS = 0o7777;
 
 export class Staging {
   readonly #options: StagingOptions;
@@ -196,11 +184,4 @@ export function removeLeftover(folder: Folder, name: string): void {
 
 function newSegment(): string {
   return STAGING + randomBytes(RANDOM_BYTES).toString("hex");
-}
-
-/** A change of the owner clears the set-id bits, so it comes first. */
-function copyOwnerAndMode({ uid, gid, mode }: Stats, file: number): void {
-  const created = fstatSync(file);
-  if (created.uid !== uid || created.gid !== gid) fchownSync(file, uid, gid);
-  if (created.mode !== mode) fchmodSync(file, mode & PERMISSIONS);
 }
