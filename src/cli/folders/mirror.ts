@@ -18,6 +18,8 @@ export interface MirrorOptions {
   readonly isExcluded: IsExcluded;
 }
 
+export type WriteOptions = Pick<ApplyOptions, "beforeChange" | "onDeleted" | "signal">;
+
 /** The longest path, with its final NUL. */
 const PATH_BYTES_MAX = process.platform === "linux" ? 4_096 : 1_024;
 /** These depend on the folder, so the keys are tried again in each round. */
@@ -82,7 +84,7 @@ export class Mirror {
   }
 
   /** Makes the folder equal to the keys, and returns what it has done. It may be repeated. */
-  async write(options: Pick<ApplyOptions, "beforeChange" | "signal">): Promise<PullPlan> {
+  async write(options: WriteOptions): Promise<PullPlan> {
     const [{ folder }, progress] = [this.#options, this.#progress];
     const plan = this.plan();
     for (const { name } of removalsOf(plan)) this.#verified.delete(withoutSlash(name));

@@ -11,6 +11,15 @@ import { removeLeftover, Staging, type StagingOptions } from "./staging.ts";
 export interface ApplyOptions extends Omit<StagingOptions, "skipped"> {
   /** Called once before the first change. */
   readonly beforeChange: () => Promise<void>;
+  /** Called for each deleted file after the last change, also if a change has failed. */
+  readonly onDeleted: (name: string) => void;
+}
+
+interface Commit {
+  readonly folder: Folder;
+  readonly staging: Staging;
+  /** Receives the entries that have been removed. */
+  readonly removed: PlannedEntry[];
 }
 
 /**
@@ -25,6 +34,7 @@ export async function applyPlan(plan: PullPlan, options: ApplyOptions): Promise<
   await createRoot(folder);
   requireRemovable(folder, removalsOf(plan));
   const staging = new Staging({ ...options, skipped: plan.skipped });
+  const removed: PlannedEntry[] = [];
   let staged: PullPlan;
   try {
     staged = { ...plan, writes: await staging.stage(plan.writes) };
@@ -32,9 +42,11 @@ export async function applyPlan(plan: PullPlan, options: ApplyOptions): Promise<
     await options.beforeChange();
     folder.requireFolders(foldersOf(staged));
     staging.requireIntact();
-    commit(folder, staged, staging);
+    commit(staged, { folder, staging, removed });
   } finally {
     staging.remove();
+    options.progress.end();
+    for (const { name, isListed } of removed) if (isListed) options.onDeleted(name);
   }
   await syncParents(folder, staged).catch(throwAsHalfway);
   return staged;
@@ -72,11 +84,13 @@ function requireRemovable(folder: Folder, removals: readonly PlannedEntry[]): vo
 }
 
 /** Synchronous, so that no signal ends it halfway. Files that are only deleted go last. */
-function commit(folder: Folder, { writes, removals }: PullPlan, staging: Staging): void {
+function commit({ writes, removals }: PullPlan, { folder, staging, removed }: Commit): void {
   let hasChanged = false;
-  const remove = ({ name }: PlannedEntry): void => {
+  const remove = (entry: PlannedEntry): void => {
+    const { name } = entry;
     const removeEntry = isFolderName(name) ? rmdirSync : unlinkSync;
     attempt(folder, ["delete", name], () => removeEntry(folder.pathOf(name)));
+    removed.push(entry);
     hasChanged = true;
   };
   const rename = ({ parent, entries }: Write): void => {

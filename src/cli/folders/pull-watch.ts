@@ -12,7 +12,14 @@ import { messageWithHint, type Session } from "../session.ts";
 import { ChangedKeys } from "./changed-keys.ts";
 import { Mirror } from "./mirror.ts";
 import { textOfName } from "./names.ts";
-import { noFilesText, preparePull, type Pull, type PullArguments, type PullFlags } from "./pull.ts";
+import {
+  noFilesText,
+  preparePull,
+  type Pull,
+  type PullArguments,
+  type PullFlags,
+  writeOptionsOf,
+} from "./pull.ts";
 import { printResult, printSkipped } from "./pull-report.ts";
 
 const RETRY_FIRST_MS = 1_000;
@@ -134,8 +141,7 @@ class Watch {
     }
     const heldRevision = this.#holdsRevision;
     this.#holdsRevision = false;
-    const beforeChange = (): Promise<void> => job.reload.markPending();
-    const plan = await mirror.write({ beforeChange, signal: this.#signal });
+    const plan = await mirror.write(writeOptionsOf(job, this.#signal));
     this.#holdsRevision = true;
     const skipped = printSkipped(job, mirror);
     const hasChanged = plan.writes.length + plan.removals.length > 0;

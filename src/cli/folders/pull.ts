@@ -11,7 +11,7 @@ import { pluralize } from "../units.ts";
 import { exclusionsOf } from "./exclusions.ts";
 import { Folder } from "./folder.ts";
 import { LockKeys } from "./lock-keys.ts";
-import { Mirror, type MirrorOptions } from "./mirror.ts";
+import { Mirror, type MirrorOptions, type WriteOptions } from "./mirror.ts";
 import { nameOfText, type SkipReason, textOfName } from "./names.ts";
 import { printPlan, printResult, printSkipped, type Reported } from "./pull-report.ts";
 import { Reload } from "./reload.ts";
@@ -58,6 +58,18 @@ export async function preparePull(
   };
 }
 
+export function writeOptionsOf(
+  { reload, session, folder }: Pull,
+  signal: AbortSignal,
+): WriteOptions {
+  return {
+    beforeChange: () => reload.markPending(),
+    // Standard output is left to the result, which scripts parse.
+    onDeleted: (name) => session.warn(`deleted ${folder.display(name)}`),
+    signal,
+  };
+}
+
 export function noFilesText({ prefix, folder }: Pull): string {
   const name = JSON.stringify(textOfName(prefix));
   return `there are no keys to pull under ${name}, so ${folder.display("")} is left as it is`;
@@ -83,7 +95,7 @@ export async function pull(
     return isPartial(skipped) ? EXIT.partly : EXIT.done;
   }
   return await interruptible(async (signal) => {
-    const plan = await mirror.write({ beforeChange: () => job.reload.markPending(), signal });
+    const plan = await mirror.write(writeOptionsOf(job, signal));
     const skipped = printSkipped(job, mirror);
     printResult(job, { plan, revision, skipped });
     signal.throwIfAborted();

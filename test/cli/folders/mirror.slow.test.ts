@@ -7,7 +7,11 @@ import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
 import { sized } from "../../support/sized.ts";
 import { filesOf } from "./files.ts";
 
-const OPTIONS = { beforeChange: async () => {}, signal: new AbortController().signal };
+const OPTIONS = {
+  beforeChange: async () => {},
+  onDeleted: () => {},
+  signal: new AbortController().signal,
+};
 
 function mirrorOf(folder: Folder, keys: ReadonlyMap<string, string>, deletes = true): Mirror {
   const mirror = new Mirror({ folder, deletes, isExcluded: () => false });
