@@ -75,18 +75,16 @@ export class Mirror {
     const [verified, progress] = [this.#verified, this.#progress];
     try {
       const options = { folder, deletes, isSpared, verified, progress };
-      const plan = planPull(this.#tree.root, this.#changed, options);
-      this.#noteSkipped(plan);
-      return plan;
+      return planPull(this.#tree.root, this.#changed, options);
     } finally {
       progress.end();
     }
   }
 
-  /** Makes the folder equal to the keys, and returns what it has done. It may be repeated. */
-  async write(options: WriteOptions): Promise<PullPlan> {
+  /** Carries out a new plan, and returns what it has done. It may be repeated. */
+  async write(options: WriteOptions, plan: PullPlan = this.plan()): Promise<PullPlan> {
     const [{ folder }, progress] = [this.#options, this.#progress];
-    const plan = this.plan();
+    this.noteSkipped(plan);
     for (const { name } of removalsOf(plan)) this.#verified.delete(withoutSlash(name));
     const done = await applyPlan(plan, { ...options, folder, progress }).finally(() =>
       progress.end(),
@@ -94,7 +92,7 @@ export class Mirror {
     for (const { entries } of done.writes) {
       for (const { name } of entries) this.#verified.add(withoutSlash(name));
     }
-    this.#noteSkipped(done);
+    this.noteSkipped(done);
     this.#identity = folder.identity();
     this.#changed = new Set();
     for (const [name, reason] of done.skipped) {
@@ -111,7 +109,8 @@ export class Mirror {
     return skipped;
   }
 
-  #noteSkipped({ skipped, writes }: PullPlan): void {
+  /** Passes the keys that a plan skips on to `takeSkipped`. */
+  noteSkipped({ skipped, writes }: PullPlan): void {
     for (const { name } of writes.flatMap(({ entries }) => entries)) {
       this.#reported.delete(name);
       this.#newlySkipped.delete(name);

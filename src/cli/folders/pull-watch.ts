@@ -1,6 +1,6 @@
 /**
  * `quorate pull --watch`. Each round writes the newest revision and then runs the program, so no
- * file changes while the program runs.
+ * file changes while the program runs. A round that would delete files waits for a quiet prefix.
  */
 import { isTransient, QuorateError } from "../../client/error.ts";
 import { follow, type Followed } from "../../client/follow.ts";
@@ -20,6 +20,8 @@ import {
   type PullFlags,
   writeOptionsOf,
 } from "./pull.ts";
+import { removalsOf } from "./pull-apply.ts";
+import { QuietWait } from "./pull-quiet.ts";
 import { printResult, printSkipped } from "./pull-report.ts";
 
 const RETRY_FIRST_MS = 1_000;
@@ -50,6 +52,7 @@ class Watch {
   readonly #job: Pull;
   readonly #signal: AbortSignal;
   readonly #changes = new ChangedKeys();
+  readonly #quiet = new QuietWait(() => this.#due.resolve());
   #mirror: Mirror;
   /** False until a round has written the folder, and after one has failed to. */
   #holdsRevision = false;
@@ -85,6 +88,7 @@ class Watch {
     } finally {
       clearInterval(outageTimer);
       clearTimeout(this.#retryTimer ?? undefined);
+      this.#quiet.end();
       followed.close();
     }
   }
@@ -107,7 +111,10 @@ class Watch {
 
   async #listen(followed: Followed<number>): Promise<void> {
     try {
-      for await (const _ of followed) this.#due.resolve();
+      for await (const _ of followed) {
+        this.#quiet.noteChange();
+        this.#due.resolve();
+      }
     } catch (error) {
       this.#end = { error };
       this.#due.resolve();
@@ -135,13 +142,21 @@ class Watch {
     const wasEmpty = this.#isEmpty;
     this.#isEmpty = !mirror.hasFiles;
     if (this.#isEmpty) {
+      this.#quiet.end();
       printSkipped(job, mirror);
       if (!wasEmpty) job.session.warn(`${noFilesText(job)}; waiting for keys`);
       return false;
     }
     const heldRevision = this.#holdsRevision;
     this.#holdsRevision = false;
-    const plan = await mirror.write(writeOptionsOf(job, this.#signal));
+    const planned = mirror.plan();
+    if (!this.#quiet.isOver && removalsOf(planned).length > 0) {
+      this.#holdsRevision = heldRevision;
+      this.#quiet.wait();
+      return false;
+    }
+    this.#quiet.end();
+    const plan = await mirror.write(writeOptionsOf(job, this.#signal), planned);
     this.#holdsRevision = true;
     const skipped = printSkipped(job, mirror);
     const hasChanged = plan.writes.length + plan.removals.length > 0;
@@ -173,6 +188,7 @@ class Watch {
   #onFailure(error: unknown): void {
     if (!(error instanceof CommandError)) throw error;
     if (error.exitCode === EXIT.cannotRun || error.exitCode === EXIT.noProgram) throw error;
+    this.#quiet.end();
     this.#retryLater(error.message);
   }
 

@@ -90,6 +90,7 @@ export async function pull(
   }
   if (flags.dryRun === true) {
     const plan = mirror.plan();
+    mirror.noteSkipped(plan);
     const skipped = printSkipped(job, mirror);
     printPlan(job, { plan, revision, skipped });
     return isPartial(skipped) ? EXIT.partly : EXIT.done;

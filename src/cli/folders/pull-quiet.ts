@@ -1,0 +1,55 @@
+/**
+ * The wait of `pull --watch` before it deletes files. A change of several steps, such as a large
+ * undo, can lack keys that its last step has. Their files would return without mode and owner.
+ */
+
+/** Longer than the pause between two steps. */
+export const QUIET_MS = 2_000;
+/** A prefix that never becomes quiet must not keep its files outdated for good. */
+export const QUIET_WAIT_MAX_MS = 30_000;
+
+export class QuietWait {
+  readonly #onOver: () => void;
+  #quietTimer: NodeJS.Timeout | undefined;
+  #limitTimer: NodeJS.Timeout | undefined;
+  #isQuiet = false;
+  #isOverdue = false;
+
+  constructor(onOver: () => void) {
+    this.#onOver = onOver;
+  }
+
+  get isOver(): boolean {
+    return this.#isQuiet || this.#isOverdue;
+  }
+
+  /**
+   * Starts the wait, or continues it after a change. Quiet counts from this call, as no change is
+   * received during the comparison before it.
+   */
+  wait(): void {
+    clearTimeout(this.#quietTimer);
+    this.#quietTimer = setTimeout(() => {
+      this.#isQuiet = true;
+      this.#onOver();
+    }, QUIET_MS);
+    this.#limitTimer ??= setTimeout(() => {
+      this.#isOverdue = true;
+      this.#onOver();
+    }, QUIET_WAIT_MAX_MS);
+  }
+
+  noteChange(): void {
+    clearTimeout(this.#quietTimer);
+    this.#isQuiet = false;
+  }
+
+  /** The next wait starts anew. */
+  end(): void {
+    clearTimeout(this.#quietTimer);
+    clearTimeout(this.#limitTimer);
+    this.#limitTimer = undefined;
+    this.#isQuiet = false;
+    this.#isOverdue = false;
+  }
+}
