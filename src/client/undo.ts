@@ -73,8 +73,10 @@ interface ItemJson {
 }
 
 const PAGE_KEYS = 1_000;
-/** The limit of `POST /v1/txn`. */
-const BATCH_KEYS_MAX = 128;
+/** The limits of `POST /v1/txn`. */
+const TXN_KEYS_MAX = 128;
+const TXN_JSON_BYTES_MAX = 8 * 1024 * 1024;
+/** The size of one of several transactions. Each must arrive within the request timeout. */
 const BATCH_BYTES_MAX = 1024 * 1024;
 const TOO_LARGE = 413;
 /** The server takes the ids of the leases of TTLs from this one on. */
@@ -144,9 +146,9 @@ export async function* stepsBetween(
 }
 
 /**
- * Writes the steps in batches, and yields the outcome of each. Steps that free space come first, so
- * `readSteps` may be called several times. If it fails or is stopped, a new comparison yields the
- * steps that remain.
+ * Writes the steps, in one transaction if they fit it, and yields the outcome of each. Steps that
+ * free space come first, so `readSteps` may be called several times. If it fails or is stopped, a
+ * new comparison yields the steps that remain.
  */
 export async function* applySteps(
   send: Send,
@@ -177,22 +179,58 @@ async function* applyInOrder(
   send: Send,
   steps: AsyncIterable<Step>,
 ): AsyncGenerator<Outcome, void> {
-  let batch: Step[] = [];
+  let waiting: Step[] = [];
   let bytes = 0;
+  let isDivided = false;
   for await (const step of steps) {
     if (step.reason !== undefined) {
       yield { step, result: step.reason };
       continue;
     }
-    const size = step.key.length + step.value.length;
-    if (batch.length === BATCH_KEYS_MAX || bytes + size > BATCH_BYTES_MAX) {
-      yield* applyBatch(send, batch);
-      [batch, bytes] = [[], 0];
-    }
-    batch.push(step);
-    bytes += size;
+    waiting.push(step);
+    bytes += step.bytes;
+    if (mayFitOneTransaction(waiting.length, bytes)) continue;
+    isDivided = true;
+    const full = batchesOf(waiting);
+    waiting = full.pop() ?? [];
+    bytes = bytesToWrite(waiting);
+    for (const batch of full) yield* applyBatch(send, batch);
   }
-  yield* applyBatch(send, batch);
+  const rest = !isDivided && fitsOneTransaction(waiting) ? [waiting] : batchesOf(waiting);
+  for (const batch of rest) yield* applyBatch(send, batch);
+}
+
+/** A node accepts a single value even if its base64 exceeds the limit of a body. */
+export function fitsOneTransaction(steps: readonly Step[]): boolean {
+  if (steps.length <= 1) return true;
+  if (!mayFitOneTransaction(steps.length, bytesToWrite(steps))) return false;
+  return JSON.stringify(transactionOf(steps)).length <= TXN_JSON_BYTES_MAX;
+}
+
+/** The part of `fitsOneTransaction` that encodes nothing. */
+function mayFitOneTransaction(keys: number, bytes: number): boolean {
+  return keys <= TXN_KEYS_MAX && bytes <= TXN_JSON_BYTES_MAX;
+}
+
+export function bytesToWrite(steps: readonly Step[]): number {
+  return steps.reduce((sum, { bytes }) => sum + bytes, 0);
+}
+
+/** Divides steps that do not fit one transaction, and keeps their order. */
+export function batchesOf(steps: readonly Step[]): Step[][] {
+  const batches: Step[][] = [];
+  let bytes = 0;
+  for (const step of steps) {
+    const batch = batches.at(-1);
+    bytes += step.bytes;
+    if (batch !== undefined && batch.length < TXN_KEYS_MAX && bytes <= BATCH_BYTES_MAX) {
+      batch.push(step);
+    } else {
+      batches.push([step]);
+      bytes = step.bytes;
+    }
+  }
+  return batches;
 }
 
 function stepOf(old: KeyState | null, now: KeyState | null): Step | null {

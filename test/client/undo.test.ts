@@ -1,6 +1,8 @@
 /** The steps of an undo, against a real node, while other clients interfere. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { applySteps, keysAt, stepsBetween } from "../../src/client/undo.ts";
+import { applySteps, keysAt, stepsBetween, transactionOf } from "../../src/client/undo.ts";
+import { TXN_LENGTH_MAX } from "../../src/core/kv/commands/operation.ts";
+import { JSON_BODY_BYTES_MAX } from "../../src/http/limits.ts";
 import { Prng } from "../../src/lib/random.ts";
 import { Site } from "../http/site.ts";
 
@@ -154,6 +156,51 @@ test("a value above the node's limit is reported, and does not stop the others",
     { ...step, key: "t/small", value: "x" },
   ];
   expect(await apply(steps)).toEqual(["t/large too_large", "t/small done"]);
+});
+
+const creations = (prefix: string, count: number, bytes: number) =>
+  Array.from({ length: count }, (_, at) => {
+    const step = { action: "create", modRevision: 0, lease: null, bytes, currentBytes: 0 };
+    return { ...step, key: `${prefix}${at}`, value: "x".repeat(bytes) };
+  });
+
+/** The number of steps in each transaction that succeeds, if a body may have `bodyBytesMax`. */
+async function transactionLengths(steps, bodyBytesMax = Number.POSITIVE_INFINITY) {
+  const lengths: number[] = [];
+  const accept = async (_method, _path, body) => {
+    if (JSON.stringify(body).length > bodyBytesMax) {
+      throw Object.assign(new Error("too large"), { status: 413 });
+    }
+    lengths.push(body.success.length);
+    return { succeeded: true };
+  };
+  await Array.fromAsync(applySteps(accept, () => steps));
+  return lengths;
+}
+
+test("steps are one transaction up to the node's limits, and small ones beyond", async () => {
+  expect(await transactionLengths(creations("k", TXN_LENGTH_MAX, 40_000))).toEqual([128]);
+  expect(await transactionLengths(creations("k", TXN_LENGTH_MAX + 1, 1))).toEqual([128, 1]);
+  expect(await transactionLengths(creations("k", 30, 500_000))).toEqual(Array(15).fill(2));
+  const steps = creations("b/", 7, 890_000);
+  const spareBytes = JSON_BODY_BYTES_MAX - JSON.stringify(transactionOf(steps)).length;
+  // Base64 needs four characters for three bytes.
+  steps[0].value += "x".repeat(Math.floor(spareBytes / 4) * 3);
+  const larger = steps.with(0, { ...steps[0], value: `${steps[0].value}xxx` });
+  expect(await transactionLengths(larger)).toEqual(Array(7).fill(1));
+  const before = now();
+  await apply(steps);
+  expect(now()).toBe(before + 1);
+});
+
+test("a skipped key does not count towards the transaction", async () => {
+  const [first, ...others] = creations("k", TXN_LENGTH_MAX + 1, 40_000);
+  const skipped = { ...first, action: "skip", reason: "lock" };
+  expect(await transactionLengths([skipped, ...others])).toEqual([128]);
+});
+
+test("a transaction that a proxy refuses as too large is divided", async () => {
+  expect(await transactionLengths(creations("k", 8, 300_000), 1024 * 1024)).toEqual([2, 2, 2, 2]);
 });
 
 test("the undo module is served to the console as plain JavaScript", async () => {

@@ -1,6 +1,7 @@
 /** The stages of `quorate push`: read, compare, confirm, write and report. */
 import { QuorateError } from "../../client/error.ts";
 import {
+  bytesToWrite,
   checkWritable,
   keysAt,
   type KeyState,
@@ -36,7 +37,7 @@ import { exclusionsOf } from "./exclusions.ts";
 import { Folder } from "./folder.ts";
 import { isReserved, nameOfText, segmentsOf } from "./names.ts";
 import { type FolderContent, readFolder, type SourceOptions } from "./push-source.ts";
-import { bytesOf, transactionsOf } from "./push-transactions.ts";
+import { transactionsOf } from "./push-transactions.ts";
 
 export interface PushFlags {
   readonly delete?: boolean;
@@ -172,7 +173,7 @@ async function check(job: Push, { transactions }: Comparison): Promise<void> {
   const puts = writes.filter(({ action }) => action !== "delete");
   if (puts.length > 0) await requireAcceptedSize(job, puts);
   if (transactions.length > 1 && job.flags.atomic) {
-    const needed = `${pluralize(writes.length, "change")} of ${formatSize(bytesOf(writes))}`;
+    const needed = `${pluralize(writes.length, "change")} of ${formatSize(bytesToWrite(writes))}`;
     const limit = `one transaction holds ${TXN_LENGTH_MAX} changes and nearly 6 MiB`;
     throw new CommandError(`there are ${needed}, but ${limit}: add --no-atomic`, EXIT.failed);
   }

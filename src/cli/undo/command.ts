@@ -18,7 +18,8 @@ const NOTES = `
 A time is such as 14:05, '2026-05-04 14:05' or '10 minutes ago'; a whole number is a revision.
 Keys with a TTL return with the time that they would have left. Locks and elections are left alone.
 So is a key that would have expired, or that another client changes meanwhile. If the result would
-exceed a quota, nothing is written. An undo is not atomic: if it is interrupted, run it again.
+exceed a quota, nothing is written. More than 128 changes or nearly 6 MiB take several
+transactions. If an undo is interrupted, run it again.
 
 Examples:
   quorate undo app/ --to 14:05
