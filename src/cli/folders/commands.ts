@@ -12,7 +12,9 @@ import type { PullFlags } from "./pull.ts";
 import type { PushFlags } from "./push.ts";
 
 const EXCLUSIONS = `
-A glob without a slash matches a name at any depth, and one with a slash matches from the folder.
+A glob matches a name at any depth. With a slash at its start or in its middle, it matches from the
+folder. With a slash at its end, it matches only folders. Braces and extended globs such as @(a|b)
+work, so escape literal parentheses: '*\\(1\\)*'.
 Excluded names, .git, names that begin with .quorate, and the keys of locks are never written or
 deleted.`;
 

@@ -52,7 +52,7 @@ export async function preparePull(
     prefix,
     output: session.output,
     deletes: flags.delete === true,
-    isExcluded: await exclusionsOf(flags.exclude),
+    isExcluded: await exclusionsOf(flags.exclude, session.warn),
     lockKeys: new LockKeys(session.access, prefix),
     reload: new Reload(session, folder, given.words),
   };

@@ -91,7 +91,7 @@ export async function push(
     send: senderOf(session),
     folder: new Folder(given.folder),
     prefix: nameOfText(given.prefix),
-    isExcluded: await exclusionsOf(flags.exclude),
+    isExcluded: await exclusionsOf(flags.exclude, session.warn),
     progress: new Progress(new Output(process.stderr)),
   };
   const comparison = await compare(job).finally(() => job.progress.end());
