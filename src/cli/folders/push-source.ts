@@ -1,6 +1,6 @@
 /** Reads all files of a folder for a push. A file that cannot be read must not look deleted. */
 import { Buffer } from "node:buffer";
-import { lstatSync, realpathSync, type Stats } from "node:fs";
+import { lstatSync, readlinkSync, realpathSync, type Stats } from "node:fs";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../core/kv/mvcc/key.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import type { Progress } from "../progress.ts";
@@ -34,6 +34,13 @@ interface Entry {
 const ENTRIES_MAX = 1_000_000;
 const TOTAL_BYTES_MAX = 1024 ** 3;
 
+/**
+ * Kubernetes mounts a ConfigMap or Secret as links into `..data`, which links to a dated folder.
+ * During an update, there is a second dated folder, and `..data_tmp`.
+ */
+const MOUNT_LINK = "..data";
+const DATED_FOLDER = /^\.\.\d{4}(_\d\d){5}\.\d+$/;
+
 /** Throws CommandError, which names the file. */
 export function readFolder(folder: Folder, options: SourceOptions): FolderContent {
   return new FolderReader(folder, options).read();
@@ -65,7 +72,7 @@ class FolderReader {
   #readFolder(parent: string, real: string): void {
     this.#folders.add(parent);
     this.#open.push(real.endsWith("/") ? real : `${real}/`);
-    for (const segment of this.#folder.list(parent)) {
+    for (const segment of this.#list(parent)) {
       if (isReserved(segment)) continue;
       const name = parent + segment;
       try {
@@ -76,6 +83,20 @@ class FolderReader {
       }
     }
     this.#open.pop();
+  }
+
+  /** Lists a folder. The files of a mount are read only through their links. */
+  #list(parent: string): readonly string[] {
+    const segments = this.#folder.list(parent);
+    if (!segments.includes(MOUNT_LINK) || !this.#isMount(parent)) return segments;
+    return segments.filter((each) => !each.startsWith(MOUNT_LINK) && !DATED_FOLDER.test(each));
+  }
+
+  #isMount(parent: string): boolean {
+    const link = parent + MOUNT_LINK;
+    if (this.#folder.stat(link)?.isSymbolicLink() !== true) return false;
+    const target = readlinkSync(this.#folder.pathOf(link), "latin1");
+    return DATED_FOLDER.test(target) && this.#folder.stat(parent + target)?.isDirectory() === true;
   }
 
   #readEntry(name: string, path: string): void {

@@ -1,12 +1,12 @@
 /** `quorate push` writes a folder's differences, all or nothing. */
 import { execFileSync } from "node:child_process";
-import { mkdirSync, symlinkSync, truncateSync } from "node:fs";
+import { mkdirSync, readdirSync, symlinkSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
 import { CliFixture } from "../fixture.ts";
 import { printed } from "../run.ts";
-import { type Files, keysOf, putLock, revisionOf, setKeys, writeFiles } from "./files.ts";
+import { type Files, filesOf, keysOf, putLock, revisionOf, setKeys, writeFiles } from "./files.ts";
 
 let cli: CliFixture;
 beforeAll(async () => {
@@ -74,6 +74,20 @@ test("--delete spares reserved and excluded names, locks, and the key of a folde
   expect(await keysOf(cli, "spare/")).toEqual({ ...kept, "d/a": "1", [lock]: "me" });
 });
 
+test("a glob with a final slash spares nested folders, and both commands name them", async () => {
+  await setKeys(cli, "nested/", { "old/secrets/key": "kept" });
+  const folder = folderOf({ "a/secrets": "file", "secrets/key": "1", "\x1b[2J/secrets/key": "1" });
+  const flags = ["--delete", "--exclude", "secrets/"];
+  const named = (stderr: string) => stderr.match(/(?<=leaves out ).*(?=;)/g);
+  const pushed = await push(folder, "nested/", ...flags);
+  expect(await keysOf(cli, "nested/")).toEqual({ "a/secrets": "file", "old/secrets/key": "kept" });
+  expect(named(pushed.stderr)).toEqual(["\\u001b[2J/secrets/", "old/secrets/"]);
+  const files = filesOf(folder);
+  const pulled = await cli.call(["pull", "nested/", folder, ...flags]);
+  expect([pushed.code, pulled.code, filesOf(folder)]).toEqual([0, 0, files]);
+  expect(named(pulled.stderr)).toEqual(["old/secrets/", "\\u001b[2J/secrets/"]);
+});
+
 test("a file whose key belongs to a lock is skipped and named", async () => {
   const lock = await putLock(cli, "held/", 0xabd);
   const folder = folderOf({ a: "1", [lock]: "file" });
@@ -120,6 +134,46 @@ test("links within the folder are followed, also into an excluded folder", async
   expect(await keysOf(cli, "links/")).toEqual({ "app.conf": "1" });
 });
 
+const DATED = "..2026_05_04_14_05_00.123456789";
+
+/** Writes files as Kubernetes does for a ConfigMap or Secret. */
+function mount(folder: string, files: Files): string {
+  writeFiles(join(folder, DATED), files);
+  symlinkSync(DATED, join(folder, "..data"));
+  for (const name of readdirSync(join(folder, DATED))) {
+    symlinkSync(`..data/${name}`, join(folder, name));
+  }
+  return folder;
+}
+
+test("each file of a mounted ConfigMap or Secret is pushed once, or not at all", async () => {
+  const folder = mount(folderOf({}), { a: "1", "sub/b": "2", private: "3" });
+  mount(join(folder, "tls"), { crt: "4" });
+  await setKeys(cli, "mount/", { "..data/private": "3" });
+  expect((await push(folder, "mount/", "--delete", "--exclude", "/private")).code).toBe(0);
+  expect(await keysOf(cli, "mount/")).toEqual({ a: "1", "sub/b": "2", "tls/crt": "4" });
+});
+
+test("a mount that Kubernetes is about to update is pushed once", async () => {
+  const next = "..2026_05_04_14_06_00.42";
+  const folder = mount(folderOf({ [`${next}/a`]: "new" }), { a: "old" });
+  symlinkSync(next, join(folder, "..data_tmp"));
+  expect((await push(folder, "updating/")).code).toBe(0);
+  expect(await keysOf(cli, "updating/")).toEqual({ a: "old" });
+});
+
+test.for<[string, Files, string | null, Files]>([
+  ["no ..data", { [`${DATED}/a`]: "1" }, null, {}],
+  ["a folder ..data", { [`${DATED}/a`]: "1", "..data/a": "1" }, null, {}],
+  ["a link to another folder", { [`${DATED}/a`]: "1", "v1/b": "2" }, "v1", { "..data/b": "2" }],
+  ["a link to a file", { [DATED]: "1" }, DATED, { "..data": "1" }],
+])("a folder with %s is not taken for a mount", async ([name, files, target, linked]) => {
+  const folder = folderOf(files);
+  if (target !== null) symlinkSync(target, join(folder, "..data"));
+  expect((await push(folder, `${name}/`)).code).toBe(0);
+  expect(await keysOf(cli, `${name}/`)).toEqual({ ...files, ...linked });
+});
+
 test("a folder that is missing or has no files deletes nothing", async () => {
   const before = await setKeys(cli, "kept/", { a: "1" });
   const empty = folderOf({ ".git/HEAD": "1" });
@@ -143,6 +197,24 @@ test.for<[string, Files, boolean]>([
   expect([code, await revisionOf(cli)]).toEqual(fits ? [0, before + 1] : [3, before]);
   expect((await push(folder, prefix, "--no-atomic")).code).toBe(0);
   expect(await keysOf(cli, prefix)).toEqual(files);
+});
+
+test.for<[string, Files]>([
+  ["128 small files", many(128, "1")],
+  ["3 MB", many(5, "x".repeat(600_000))],
+  ["128 files of 5.9 MiB", many(128, "x".repeat(48_300))],
+])("one transaction undoes what one has pushed: %s", async ([name, files]) => {
+  const prefix = `undone ${name}/`;
+  const edited = Object.entries(files).map(([file, value]) => [file, `y${value.slice(1)}`]);
+  const states = [files, Object.fromEntries(edited), { f0: "the others are deleted" }];
+  for (const state of states) {
+    const [old, before] = [await keysOf(cli, prefix), await revisionOf(cli)];
+    expect(printed(await push(folderOf(state), prefix, "--delete")).revision).toBe(before + 1);
+    printed(await cli.call(["undo", prefix, "--to", `${before}`, "--yes"]));
+    expect(await revisionOf(cli)).toBe(before + 2);
+    expect(await keysOf(cli, prefix)).toEqual(old);
+    printed(await push(folderOf(state), prefix, "--delete"));
+  }
 });
 
 test("--no-atomic deletes last, and prints the undo if it stops halfway", async () => {
