@@ -115,6 +115,8 @@ export function readEndpoints(text: string): readonly string[] {
     return urls;
   } catch (error) {
     if (!(error instanceof TypeError)) throw error;
-    throw new InvalidArgumentError(`${error.message}.`.replace(/^a/, "A"));
+    // A comma in a password divides the URL, so the invalid part may be a part of the password.
+    const problem = text.includes("@") ? error.message.replace(/, not .*/s, "") : error.message;
+    throw new InvalidArgumentError(`${problem}.`.replace(/^a/, "A"));
   }
 }

@@ -2,6 +2,7 @@
 import { Command, type ErrorOptions, type Option, type ParseOptionsResult } from "commander";
 import { isTypoOf } from "../lib/parse.ts";
 import { commandHint, optionHint } from "./hints.ts";
+import { hasSecretOption } from "./secrets.ts";
 import { warn } from "./session.ts";
 
 export class CommandWithHints extends Command {
@@ -31,8 +32,9 @@ export class CommandWithHints extends Command {
     if (/^--[a-z]/.test(value)) warn(`${flag} is used as the value of ${long}, not as an option`);
   }
 
-  override error(message: string, options?: ErrorOptions): never {
+  override error(original: string, options?: ErrorOptions): never {
     const code = options?.code ?? "";
+    const message = this.#withoutValues(original, code);
     // A command without arguments, such as `serve --version`, prints the version and exits.
     const wantsVersion = code.includes("Option") && /^(-V|--version)$/.test(this.args.join(" "));
     if (wantsVersion) programOf(this).parseOptions(["--version"]);
@@ -43,6 +45,16 @@ export class CommandWithHints extends Command {
         ? `${withoutUnlikelySuggestions(message)}${this.#advice(message, code)}`
         : `${message.split("\n")[0]}; ${hint}`;
     return super.error(text, options);
+  }
+
+  /** Removes the words that have no known meaning, where they may be a password. */
+  #withoutValues(message: string, code: string): string {
+    if (code === "commander.unknownOption") return message.replace(/('--[^=]*=).*'/s, "$1…'");
+    if (code !== "commander.excessArguments") return message;
+    const setsPassword = /^\S+ (auth enable|user set)$/.test(namesOf(this).join(" "));
+    return setsPassword || hasSecretOption()
+      ? message.replace(/(but got \d+):.*/s, "$1.")
+      : message;
   }
 
   #hint(message: string, code: string): string | undefined {
@@ -64,7 +76,7 @@ export class CommandWithHints extends Command {
       case "commander.excessArguments": {
         const last = this.registeredArguments.length - 1;
         const isText = this.registeredArguments[last]?.name() === "value";
-        const text = this.args.slice(last).join(" ");
+        const text = hasSecretOption() ? "…" : this.args.slice(last).join(" ");
         return isText ? ` Put quotes around the value: "${text}"` : ` Usage: ${this.#usage}`;
       }
       case "commander.unknownOption": {

@@ -24,6 +24,7 @@ import { addLockCommand } from "./commands/lock.ts";
 import { addManCommand } from "./commands/man.ts";
 import { addMemberCommands } from "./commands/member.ts";
 import { addQuotaCommands } from "./commands/quota.ts";
+import { hideSecrets } from "./secrets.ts";
 import { exitOnOutputError, warn } from "./session.ts";
 import { addStatusCommand } from "./commands/status.ts";
 import { addTokenCommands } from "./commands/token.ts";
@@ -155,7 +156,7 @@ function printHelp(text: string): void {
  * Reformats an error of commander as one `quorate:` line, and adds "see --help" if it has no hint.
  */
 function formatUsageError(text: string): string {
-  const line = text
+  const line = hideSecrets(text)
     .replace(/^error: /, "quorate: ")
     .trim()
     .replaceAll("\n", " ")

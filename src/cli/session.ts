@@ -10,6 +10,7 @@ import { adviseUpgrade } from "./older-node.ts";
 import { Output, type OutputFlags } from "./output.ts";
 import { globalOptions } from "./global-options.ts";
 import { type CredentialFlags, credentialEnvironment, resolveCredentials } from "./credentials.ts";
+import { hideSecrets } from "./secrets.ts";
 import { withLocalTimes } from "./times.ts";
 import { readTlsFiles, type TlsFlags, tlsAdvice, tlsEnvironment } from "./tls-flags.ts";
 import { oneLine, stepsOnLines } from "../lib/text.ts";
@@ -184,7 +185,7 @@ function exitCodeFor({ code }: QuorateError, isUnknown: boolean): number {
 
 /** Prints one line to standard error. */
 export function warn(text: string): void {
-  const line = oneLine(text);
+  const line = oneLine(hideSecrets(text));
   process.stderr.write(`quorate: ${process.stderr.isTTY ? stepsOnLines(line) : line}\n`);
 }
 

@@ -103,7 +103,7 @@ test.each([
   ["user add ann --no-password", "'add'; use quorate user set <name> --password"],
   ["lease timetolive 7", "'timetolive'; use quorate lease get <id>"],
   ["-e x -w json get k", "'-w'; use --output table, json or raw"],
-  ["get k --rev=3", "'--rev=3'; use --revision"],
+  ["get k --rev=3", "'--rev=…'; use --revision"],
   ["--limit 1 list", "'--limit'; put it after the command"],
   ["--timeout", "'--timeout <time>' argument missing"],
 ])("the usage error for `%s` explains the correct syntax", async (line, hint) => {

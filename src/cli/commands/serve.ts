@@ -4,6 +4,7 @@ import { isatty } from "node:tty";
 import { type Command, Option } from "commander";
 import about from "../../../package.json" with { type: "json" };
 import { NOHUP } from "../exit.ts";
+import { locationWithoutLogin } from "../secrets.ts";
 import { variableWarnings } from "../variables.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import { readTextFile } from "../../lib/text.nodejs.ts";
@@ -46,7 +47,8 @@ export function addServeCommand(program: Command): void {
 }
 
 /** Runs a node until it is stopped. Rejects with InputError before anything is opened. */
-export async function start(config: Config, warnings: readonly string[]): Promise<never> {
+export async function start(given: Config, warnings: readonly string[]): Promise<never> {
+  const config = withLoggableLocations(given);
   const { clients, peers } = portsWithTls(config);
   const hasTls = clients || peers;
   // Under systemd, SIGHUP means reload rather than a terminal hangup.
@@ -90,4 +92,14 @@ export async function start(config: Config, warnings: readonly string[]): Promis
   return survivesHangup
     ? runUntilSignal(log, begin, { ...stop, signals: ["SIGINT", "SIGTERM"] })
     : runUntilSignal(log, begin, stop);
+}
+
+/** The node names its backup locations in its log. */
+function withLoggableLocations(config: Config): Config {
+  const { backupTo, restoreFrom } = config;
+  return Object.freeze({
+    ...config,
+    backupTo: backupTo && locationWithoutLogin(backupTo),
+    restoreFrom: restoreFrom && locationWithoutLogin(restoreFrom),
+  });
 }

@@ -1,0 +1,84 @@
+/** Keeps the passwords and tokens of the arguments out of the output, which may be logged. */
+import { parseEndpoint } from "../client/endpoint.ts";
+
+const USER_OPTIONS: readonly string[] = ["--user", "-u"];
+const ENDPOINT_OPTIONS: readonly string[] = ["--endpoints", "-e"];
+/** Offline commands accept these settings of a node, but do not use them. */
+const SECRET_SETTINGS: readonly string[] = ["--root-password", "--join-token"];
+
+/** An option with a secret, which may also be one of another program, and a joined value. */
+const SECRET_OPTION = /^(?<shown>(?:-u|--(?:from-)?user=)[^:]*:|--[\w-]*(?:password|token)=)./s;
+const NAME_OF_SECRET_OPTION = /^(-u|--(from-)?user|--[\w-]*(password|token))/;
+/** These take URLs, which may lack their scheme. */
+const URL_OPTION = /^(-e|--(endpoints|from|join)(=|$))/;
+/** A comma that separates URLs, unlike one in a password. */
+const URL_SEPARATOR = /,(?=(?:[\w.-]+=)?\w+:\/\/)/;
+
+/**
+ * Replaces the secrets of this process's arguments in a message. Each is found together with the
+ * text around it, because a short password also occurs in ordinary words.
+ */
+export function hideSecrets(message: string): string {
+  const words = [...process.argv.slice(2), "--endpoints", process.env["QUORATE_ENDPOINTS"] ?? ""];
+  let text = message;
+  for (const [at, word] of words.entries()) {
+    const shown = SECRET_OPTION.exec(word)?.groups?.["shown"];
+    if (shown !== undefined) text = text.split(word).join(`${shown}…`);
+    const isUrl = word.includes("://") || [word, words[at - 1] ?? ""].some(isUrlOption);
+    for (const password of isUrl ? passwordsOfUrls(word) : []) {
+      // The errors of settings quote their values as JSON.
+      const escaped = JSON.stringify(password).slice(1, -1);
+      text = text.replaceAll(password, ":…@").replaceAll(escaped, ":…@");
+    }
+  }
+  return text;
+}
+
+function isUrlOption(word: string): boolean {
+  return URL_OPTION.test(word);
+}
+
+/** Returns each `:password@`. A URL in an error is often invalid, so it cannot be parsed. */
+function passwordsOfUrls(list: string): string[] {
+  return list.split(URL_SEPARATOR).flatMap((url) => {
+    return /:(?!\/\/).+@/s.exec(url.replace(/^[^@]*?:\/\//, ""))?.[0] ?? [];
+  });
+}
+
+/** Whether the arguments have an option whose secret may have spilled into the next argument. */
+export function hasSecretOption(): boolean {
+  return process.argv.slice(2).some((word) => NAME_OF_SECRET_OPTION.test(word));
+}
+
+/**
+ * Returns the words of a command that the user can run again, and that then asks for the password.
+ * The value of each option must be a word of its own.
+ */
+export function withoutSecrets(words: readonly string[]): string[] {
+  const { env } = process;
+  const hasUser = words.some((word) => USER_OPTIONS.includes(word));
+  // Any of these takes precedence over the credentials of an endpoint.
+  const hasLogin = hasUser || Boolean(env["QUORATE_USER"] || env["QUORATE_TOKEN"]);
+  return words.flatMap((word, at) => {
+    const option = words[at - 1] ?? "";
+    if (SECRET_SETTINGS.includes(word) || SECRET_SETTINGS.includes(option)) return [];
+    if (USER_OPTIONS.includes(option)) return word.replace(/:.*/s, "");
+    if (!ENDPOINT_OPTIONS.includes(option)) return locationWithoutLogin(word);
+    const endpoints = word.split(",");
+    const list = endpoints.map(endpointWithoutLogin).join(",");
+    const login = endpoints.map((each) => URL.parse(each)).find((url) => url?.password);
+    if (hasLogin || !login?.username) return list;
+    return [list, "--user", decodeURIComponent(login.username)];
+  });
+}
+
+/** A name without a password is removed too, as it may be the token of a proxy. */
+function endpointWithoutLogin(endpoint: string): string {
+  const url = URL.parse(endpoint);
+  return url?.username || url?.password ? parseEndpoint(endpoint).url : endpoint;
+}
+
+/** The credentials in `s3://bucket?endpoint=URL` are never used, so the location is the same. */
+export function locationWithoutLogin(location: string): string {
+  return location.replace(/^(s3:\/\/[^?]*\?endpoint=(?:\w+:\/\/)?)[^/]*@/, "$1");
+}
