@@ -26,7 +26,8 @@ for (const name of ["mkdirSync", "openSync", "renameSync", "rmdirSync", "unlinkS
 }
 
 // A recursive removal has many steps, between which another process can run.
-fs.rmSync = (path) => {
+fs.rmSync = (given) => {
+  const path = String(given);
   const stats = fs.lstatSync(path, { throwIfNoEntry: false });
   if (stats === undefined) return;
   if (!stats.isDirectory()) return fs.unlinkSync(path);

@@ -18,7 +18,8 @@ afterAll(() => cli.end());
 const [OTHER_USER, OTHER_GROUP, SHARED_GROUP] = [1234, 5678, 5679];
 /** Without capabilities, root is an ordinary user who can still read the program. */
 const UNPRIVILEGED = ["--bounding-set=-all", "--inh-caps=-all", `--groups=${SHARED_GROUP}`];
-const canDropPrivileges = spawnSync("setpriv", [...UNPRIVILEGED, "true"]).status === 0;
+const canDropPrivileges =
+  spawnSync("setpriv", [...UNPRIVILEGED, "test", "-r", PROGRAM]).status === 0;
 
 function pull(prefix: string, folder: string, ...flags: string[]) {
   const command = [process.execPath, PROGRAM, "pull", prefix, folder, "-e", cli.endpoints];

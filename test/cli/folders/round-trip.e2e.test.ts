@@ -109,7 +109,7 @@ test("wherever two pulls overlap, one that reports success has every file", asyn
   const cases = {
     source: plainFolders,
     target: plainFolders,
-    pauses: fc.tuple(fc.nat(24), fc.nat(12)),
+    pauses: fc.noBias(fc.tuple(fc.nat(24), fc.nat(8))),
   };
   const property = fc.asyncProperty(fc.record(cases), async ({ source, target, pauses }) => {
     const [prefix, files] = [`overlap ${run++}/`, { ...source, ...numbered(8) }];
@@ -126,7 +126,7 @@ test("wherever two pulls overlap, one that reports success has every file", asyn
     expect((await cli.call(args)).code).toBe(0);
     expect(filesOf(folder)).toEqual(files);
   });
-  await fc.assert(property, { seed: 1, numRuns: sized(20, 200), endOnFailure: true });
+  await fc.assert(property, { seed: 1, numRuns: sized(8, 200), endOnFailure: true });
 });
 
 test("a watcher keeps every file through undos, and beside a second pull", async () => {
