@@ -37,7 +37,7 @@ ${EXCLUSIONS}
 
 Examples:
   quorate pull app/ ./config --at '10 minutes ago'
-  quorate pull app/ /etc/app --delete --watch -- nginx -s reload
+  quorate pull app/ /etc/app --delete --watch -- sh -c 'nginx -t && nginx -s reload'
 
 Exit codes: that of a failed program (126 if it cannot be run; 127 if it does not exist); 0 success;
 1 the prefix has no keys; 2 usage error; 3 failed, nothing changed; 6 some keys were skipped, or it
@@ -94,7 +94,7 @@ function addPullCommand(program: Command): void {
     .action(async (prefix: string, folder: string, words: readonly string[]) => {
       const flags = command.opts<CommonOptions & PullFlags>();
       if (splitAtDashes(command.args, process.argv).before.length > 2) {
-        const example = "quorate pull app/ /etc/app -- nginx -s reload";
+        const example = "quorate pull app/ /etc/app -- systemctl reload app";
         throw new CommandError(`specify the program after --, as in: ${example}`, EXIT.usage);
       }
       const { pull } = await (flags.watch ? import("./pull-watch.ts") : import("./pull.ts"));
