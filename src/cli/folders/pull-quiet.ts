@@ -7,6 +7,8 @@
 export const QUIET_MS = 2_000;
 /** A prefix that never becomes quiet must not keep its files outdated for good. */
 export const QUIET_WAIT_MAX_MS = 30_000;
+/** A read that takes this long may have waited for an election, like the next step of a change. */
+export const SLOW_READ_MS = QUIET_MS / 4;
 
 export class QuietWait {
   readonly #onOver: () => void;
@@ -28,8 +30,7 @@ export class QuietWait {
    * received during the comparison before it.
    */
   wait(): void {
-    clearTimeout(this.#quietTimer);
-    this.#quietTimer = setTimeout(() => {
+    this.#quietTimer ??= setTimeout(() => {
       this.#isQuiet = true;
       this.#onOver();
     }, QUIET_MS);
@@ -41,15 +42,25 @@ export class QuietWait {
 
   noteChange(): void {
     clearTimeout(this.#quietTimer);
+    this.#quietTimer = undefined;
     this.#isQuiet = false;
+  }
+
+  /**
+   * An outage looks like a quiet prefix, so a wait that is over needs a successful read. `read`
+   * resolves to whether the cluster has responded.
+   */
+  async confirm(read: () => Promise<boolean>): Promise<void> {
+    const startedAt = performance.now();
+    if (!(await read())) this.end();
+    else if (performance.now() - startedAt > SLOW_READ_MS) this.noteChange();
   }
 
   /** The next wait starts anew. */
   end(): void {
-    clearTimeout(this.#quietTimer);
+    this.noteChange();
     clearTimeout(this.#limitTimer);
     this.#limitTimer = undefined;
-    this.#isQuiet = false;
     this.#isOverdue = false;
   }
 }

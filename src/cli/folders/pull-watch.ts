@@ -4,6 +4,7 @@
  */
 import { isTransient, QuorateError } from "../../client/error.ts";
 import { follow, type Followed } from "../../client/follow.ts";
+import { listPage } from "../../client/lists.ts";
 import { backoffMs, pause } from "../../client/retries.ts";
 import { mayBeLockKey } from "../../client/undo.ts";
 import { formatExactDuration } from "../argument-parsers.ts";
@@ -111,10 +112,7 @@ class Watch {
 
   async #listen(followed: Followed<number>): Promise<void> {
     try {
-      for await (const _ of followed) {
-        this.#quiet.noteChange();
-        this.#due.resolve();
-      }
+      for await (const _ of followed) this.#due.resolve();
     } catch (error) {
       this.#end = { error };
       this.#due.resolve();
@@ -123,6 +121,7 @@ class Watch {
 
   async #round(): Promise<void> {
     const [job, signal] = [this.#job, this.#signal];
+    if (this.#quiet.isOver) await this.#quiet.confirm(() => this.#isClusterUp());
     const revision = await this.#takeChanges();
     const hasChanged = await this.#writeFiles(revision);
     if (!this.#holdsRevision) return;
@@ -134,6 +133,17 @@ class Watch {
     this.#failures = 0;
     clearTimeout(this.#retryTimer ?? undefined);
     this.#retryTimer = null;
+  }
+
+  async #isClusterUp(): Promise<boolean> {
+    const { session, prefix } = this.#job;
+    try {
+      await listPage(session.caller, { prefix: textOfName(prefix), limit: 1, keysOnly: true });
+      return true;
+    } catch (error) {
+      if (error instanceof QuorateError && isTransient(error)) return false;
+      throw error;
+    }
   }
 
   /** Resolves to whether a file has changed. */
@@ -166,7 +176,7 @@ class Watch {
 
   /** Gives the mirror all changes up to the newest revision, which it returns. */
   async #takeChanges(): Promise<number> {
-    const { prefix, lockKeys } = this.#job;
+    const { prefix, lockKeys, isExcluded } = this.#job;
     const changes = this.#changes.take();
     const candidates = new Map<string, number>();
     for (const [key, entry] of changes.entries) {
@@ -180,7 +190,10 @@ class Watch {
       });
     if (changes.isWhole) this.#mirror = new Mirror(this.#job);
     for (const [key, entry] of changes.entries) {
-      this.#mirror.set(key.slice(prefix.length), locks.has(key) ? "lock" : (entry?.bytes ?? null));
+      const name = key.slice(prefix.length);
+      if (isExcluded(name)) continue;
+      this.#quiet.noteChange();
+      this.#mirror.set(name, locks.has(key) ? "lock" : (entry?.bytes ?? null));
     }
     return changes.revision;
   }

@@ -1,6 +1,11 @@
 /** The wait before a watcher deletes files ends when the prefix is quiet, or at its limit. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { QUIET_MS, QUIET_WAIT_MAX_MS, QuietWait } from "../../../src/cli/folders/pull-quiet.ts";
+import {
+  QUIET_MS,
+  QUIET_WAIT_MAX_MS,
+  QuietWait,
+  SLOW_READ_MS,
+} from "../../../src/cli/folders/pull-quiet.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -34,6 +39,21 @@ test("steady changes delay each wait only up to the limit", () => {
     expect(quiet.isOver).toBe(true);
     quiet.end();
   }
+});
+
+test("a wait starts again if the read at its end is slow, as during an election", async () => {
+  const quiet = new QuietWait(() => {});
+  const isOverAfterRead = async (readMs: number) => {
+    quiet.wait();
+    vi.advanceTimersByTime(QUIET_MS);
+    await quiet.confirm(async () => {
+      vi.advanceTimersByTime(readMs);
+      return true;
+    });
+    return quiet.isOver;
+  };
+  expect(await isOverAfterRead(SLOW_READ_MS + 1)).toBe(false);
+  expect(await isOverAfterRead(1)).toBe(true);
 });
 
 test("a wait that has ended leaves no timer", () => {

@@ -1,6 +1,7 @@
 /** `quorate pull --watch` outlasts failures of its program and of the cluster. */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
 import { eventually, until } from "../../support/until.ts";
@@ -74,6 +75,20 @@ test("only a round that would delete waits, so files outlast a change in steps",
   await setKeys(cli, "s/", { c: null });
   await until("the file is named", () => command.stderr.includes(`deleted ${folder}/c\n`));
   expect(filesOf(folder)).toEqual({ a: "2", b: "1" });
+});
+
+test("changes of excluded keys do not prolong the wait", async () => {
+  await setKeys(cli, "x/", { a: "1", b: "1" });
+  const folder = temporaryFolder();
+  const command = cli.start(["pull", "x/", folder, "--watch", "--delete", "--exclude", "beat"]);
+  await command.printed('"created":2');
+  await setKeys(cli, "x/", { b: null });
+  // The wait would have to reach its limit to end during these writes.
+  for (let count = 0; count < 200 && existsSync(join(folder, "b")); count++) {
+    await setKeys(cli, "x/", { beat: String(count) });
+    await sleep(100);
+  }
+  expect(filesOf(folder)).toEqual({ a: "1" });
 });
 
 test("revisions during a run are merged, even if they are compacted meanwhile", async () => {
@@ -152,16 +167,26 @@ test("it waits for a cluster that is down, at its start and later", async () => 
   await setKeys(cli, "d/", { a: "1" });
   const early = watch("d/");
   await early.reloaded("1");
+  await setKeys(cli, "q/", { a: "1", b: "1" });
+  const folder = temporaryFolder();
+  const deleting = withStoppableTimers(cli, ["pull", "q/", folder, "--watch", "--delete"]);
+  await deleting.command.printed('"created":2');
   const [node] = cli.cluster.members;
-  await node.kill();
+  // The outage may have interrupted a change of several steps.
+  await deleting.inNoTime(async () => {
+    await setKeys(cli, "q/", { b: null });
+    await cli.run(["get", "q/a"]);
+    await node.kill();
+  });
   const [late, stopped] = [watch("d/"), watch("d/")];
   await Promise.all([late.warned("waiting: "), stopped.warned("waiting: ")]);
   stopped.command.signal("SIGINT");
   expect((await stopped.command.ended).code).toBe(130);
   await early.warned("the cluster does not respond");
-  expect(early.files()).toEqual({ a: "1" });
+  expect([early.files(), filesOf(folder)]).toEqual([{ a: "1" }, { a: "1", b: "1" }]);
   node.start();
   await eventually(() => setKeys(cli, "d/", { a: "2" }));
   await Promise.all([early.reloaded("2"), late.reloaded("2")]);
   await early.warned("the cluster responds again");
+  await deleting.command.printed('"deleted":1');
 });
