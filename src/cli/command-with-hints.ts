@@ -5,6 +5,9 @@ import { commandHint, optionHint } from "./hints.ts";
 import { hasSecretOption } from "./secrets.ts";
 import { warn } from "./session.ts";
 
+/** The quoted option of an error, as in `'--token=VALUE'` or MySQL's `'-pVALUE'`. */
+const OPTION_WITH_VALUE = /('--[^=]*=|'-p(?=[^']{4})).*'/s;
+
 export class CommandWithHints extends Command {
   override createCommand(name?: string): Command {
     return new CommandWithHints(name);
@@ -49,10 +52,12 @@ export class CommandWithHints extends Command {
 
   /** Removes the words that have no known meaning, where they may be a password. */
   #withoutValues(message: string, code: string): string {
-    if (code === "commander.unknownOption") return message.replace(/('--[^=]*=).*'/s, "$1…'");
+    if (code === "commander.unknownOption") return message.replace(OPTION_WITH_VALUE, "$1…'");
+    if (code === "commander.unknownCommand") return message.replace(/('[^']*:).*'/s, "$1…'");
     if (code !== "commander.excessArguments") return message;
     const setsPassword = /^\S+ (auth enable|user set)$/.test(namesOf(this).join(" "));
-    return setsPassword || hasSecretOption()
+    const mayHaveLogin = this.args.slice(this.registeredArguments.length).some(resemblesLogin);
+    return setsPassword || mayHaveLogin || hasSecretOption()
       ? message.replace(/(but got \d+):.*/s, "$1.")
       : message;
   }
@@ -119,4 +124,9 @@ function programOf(command: Command): Command {
 function namesOf(command: Command): readonly string[] {
   const { parent } = command;
   return [...(parent === null ? [] : namesOf(parent)), command.name()];
+}
+
+/** Whether a word has the form `name:password`, unlike a URL, an address or a time. */
+function resemblesLogin(word: string): boolean {
+  return /^[^:]+:(?!\/\/|[\d:]*$)/.test(word);
 }

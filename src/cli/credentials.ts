@@ -3,6 +3,7 @@ import { Option } from "commander";
 import type { ClientOptions } from "../client/index.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import type { Passwords } from "./input.ts";
+import { hideSecrets } from "./secrets.ts";
 
 export interface CredentialFlags {
   readonly user?: string;
@@ -36,7 +37,7 @@ export async function resolveUserAndPassword(
 ): Promise<{ readonly user: string; readonly password: string }> {
   const colon = user.indexOf(":");
   if (colon !== -1) return { user: user.slice(0, colon), password: user.slice(colon + 1) };
-  return { user, password: await passwords.read(`the password of ${user}`) };
+  return { user, password: await passwords.read(hideSecrets(`the password of ${user}`)) };
 }
 
 /** Returns the variables that pass the credentials to a child process. A token is inherited. */

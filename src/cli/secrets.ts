@@ -9,6 +9,8 @@ const SECRET_SETTINGS: readonly string[] = ["--root-password", "--join-token"];
 /** An option with a secret, which may also be one of another program, and a joined value. */
 const SECRET_OPTION = /^(?<shown>(?:-u|--(?:from-)?user=)[^:]*:|--[\w-]*(?:password|token)=)./s;
 const NAME_OF_SECRET_OPTION = /^(-u|--(from-)?user|--[\w-]*(password|token))/;
+/** An API token, wherever it was typed. */
+const TOKEN = /quorate_[\w-]{32}/g;
 /** These take URLs, which may lack their scheme. */
 const URL_OPTION = /^(-e|--(endpoints|from|join)(=|$))/;
 /** A comma that separates URLs, unlike one in a password. */
@@ -22,6 +24,7 @@ export function hideSecrets(message: string): string {
   const words = [...process.argv.slice(2), "--endpoints", process.env["QUORATE_ENDPOINTS"] ?? ""];
   let text = message;
   for (const [at, word] of words.entries()) {
+    for (const token of word.match(TOKEN) ?? []) text = text.replaceAll(token, "quorate_…");
     const shown = SECRET_OPTION.exec(word)?.groups?.["shown"];
     if (shown !== undefined) text = text.split(word).join(`${shown}…`);
     const isUrl = word.includes("://") || [word, words[at - 1] ?? ""].some(isUrlOption);

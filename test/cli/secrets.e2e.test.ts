@@ -70,6 +70,26 @@ test.for([
   expectHidden(await inProcess(args));
 });
 
+test.for([
+  ["get", "a", `-p${SECRET}`],
+  ["status", `root:${SECRET}`],
+  ["push", "config", "app/", `QUORATE_USER=root:${SECRET}`],
+  [`root:${SECRET}`, "get", "a"],
+])("the error of a misplaced login hides the password (%#)", async (args) => {
+  expectHidden(await inProcess(args));
+});
+
+test.for([
+  ["get", "a", "--user", "TOKEN"],
+  ["get", "a", "-e", "TOKEN@127.0.0.1:1"],
+  ["push", "config", "app/", "QUORATE_TOKEN=TOKEN"],
+  ["TOKEN", "get", "a"],
+])("the error of a misplaced token hides it (%#)", async (words) => {
+  const { token } = printed(await cli.call(["token", "create", ...login]));
+  const args = words.map((word) => word.replace("TOKEN", token));
+  expectHidden(await cli.run(args, { input: "" }), token);
+});
+
 test("an invalid QUORATE_ENDPOINTS is shown without its password", async () => {
   const env = { QUORATE_ENDPOINTS: `root:${SECRET}@127.0.0.1:1` };
   const { stderr } = await inProcess(["get", "a"], { env });
