@@ -1,8 +1,8 @@
 /** The faults of the drills. Each works on Quorate and on etcd. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { must } from "../../src/lib/assert.ts";
-import { canInject, FaultInjector } from "../../test/integration/fault-injector.ts";
-import { type ClusterOptions, ETCD, type ServerCluster } from "../etcd/cluster.ts";
+import type { ClusterOptions, ServerCluster } from "../etcd/cluster.ts";
+import { delaySyncs, straceMissing } from "../etcd/slow-syncs.ts";
 import { cpuLimitMissing, withCpuLimit } from "./cpu-limit.ts";
 import { startGoLoad } from "./loads.ts";
 import type { NameServer } from "./names.ts";
@@ -41,16 +41,6 @@ export interface Fault {
 async function killLeader({ cluster, leader }: Target): Promise<void> {
   await cluster.kill(leader);
   await sleep(FAULT_MS);
-}
-
-async function straceMissing(): Promise<string | null> {
-  return canInject() ? null : "strace is missing, or may not trace processes";
-}
-
-function delaySyncs(cluster: ServerCluster, pid: number, ms: number): Promise<FaultInjector> {
-  // Quorate's writes with an offset use O_DSYNC. etcd's are followed by a separate sync.
-  const calls = `fsync,fdatasync${cluster.kind === ETCD ? "" : ",pwrite64,pwritev"}`;
-  return FaultInjector.attachToAll(pid, calls, `delay_enter=${ms * 1_000}`);
 }
 
 /** Delays each sync of the leader, or of all members. */

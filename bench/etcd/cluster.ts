@@ -60,9 +60,11 @@ export interface ClusterOptions {
   readonly tls?: Certificates | null;
   /** The delay between nodes. */
   readonly roundTripMs?: number;
+  /** The delay between one node and the others, once `moveAway` has named that node. */
+  readonly farRoundTripMs?: number;
   /** The election timeout of Quorate or etcd. Without it, each has its own default. */
   readonly electionMs?: number | null;
-  /** Routes peer traffic through proxies that can drop it. Excludes `roundTripMs`. */
+  /** Routes peer traffic through proxies that can drop it. Excludes both delays. */
   readonly isPartitionable?: boolean;
   /** If set, peers have names in this domain, which must resolve to 127.0.0.1. */
   readonly domain?: string;
@@ -131,6 +133,7 @@ export class ServerCluster {
   readonly kind: ServerKind;
   readonly urls: readonly string[];
   readonly roundTripMs: number;
+  readonly farRoundTripMs: number;
   /** The `Authorization` header for HTTP loads, or empty for none. */
   authorization = "";
   readonly #port: number;
@@ -143,6 +146,7 @@ export class ServerCluster {
   readonly #proxies: readonly Server[];
   readonly #links: readonly PeerProxy[];
   readonly #peerUrls: readonly string[];
+  #farNode: number | null = null;
 
   constructor(kind: ServerKind, port: number, options: ClusterOptions = {}) {
     const { tls = null, roundTripMs = 0, isPartitionable = false, domain } = options;
@@ -151,12 +155,15 @@ export class ServerCluster {
     this.#agent = new Agent({ connect: tls?.clientOptions ?? {}, allowH2: false });
     this.kind = kind;
     this.roundTripMs = roundTripMs;
+    this.farRoundTripMs = options.farRoundTripMs ?? 0;
     this.#port = port;
     this.#electionMs = options.electionMs ?? null;
     this.#dataDirs = options.dataDirs ?? NODES.map((at) => join(this.#folder, `n${at}`));
     this.urls = NODES.map((at) => `${scheme}://127.0.0.1:${port + at}`);
-    const delayed = roundTripMs > 0 ? NODES : [];
-    this.#proxies = delayed.map((at) => delayingProxy(port + 5 + at, port + 10 + at, roundTripMs));
+    const delayed = roundTripMs > 0 || this.farRoundTripMs > 0 ? NODES : [];
+    this.#proxies = delayed.map((at) =>
+      delayingProxy(port + 5 + at, port + 10 + at, (sender) => this.#roundTripTo(at, sender)),
+    );
     this.#links = isPartitionable ? NODES.map((at) => new PeerProxy(port + 10 + at)) : [];
     for (const [at, link] of this.#links.entries()) void link.listen(port + 5 + at);
     const hostOf = (at: number) => (domain === undefined ? "127.0.0.1" : `n${at}.${domain}`);
@@ -270,9 +277,25 @@ export class ServerCluster {
     await end(this.#children[at] as ChildProcess, signal);
   }
 
+  /** Puts a node at the distance of `farRoundTripMs` from the others, until the cluster stops. */
+  moveAway(at: number): void {
+    this.#farNode = at;
+  }
+
+  #roundTripTo(at: number, sender: string | null): number {
+    const far = this.#farNode;
+    const isFar = far !== null && (at === far || sender === this.#senders[far]);
+    return isFar ? this.farRoundTripMs : this.roundTripMs;
+  }
+
+  /** How the nodes name themselves in their requests to peers. */
+  get #senders(): readonly string[] {
+    return this.kind === ETCD ? this.#peerUrls : NODES.map((each) => `n${each}`);
+  }
+
   /** Drops what peers send to a node, whichever side has connected. The node can still send. */
   dropTrafficTo(at: number): void {
-    const senders = this.kind === ETCD ? this.#peerUrls : NODES.map((each) => `n${each}`);
+    const senders = this.#senders;
     for (const sender of senders) this.#links[at]?.dropRequests(sender);
     for (const link of this.#links) link.dropResponses(senders[at] as string);
   }

@@ -23,6 +23,11 @@ export interface Measured {
 /** The median times of a light load, and the CPU time of all servers per request, in ms. */
 type LightTimes = Readonly<Record<"put" | "read" | "event" | "requestCpu", number>>;
 
+/** The median and the shortest times of puts and events at a follower, in ms. */
+export type FollowerTimes = Readonly<
+  Record<"put" | "event" | "shortestPut" | "shortestEvent", number>
+>;
+
 /** What a load program reports: its figures, and the number of operations. */
 type Counted<Figures> = Figures & { readonly count: number };
 
@@ -46,6 +51,7 @@ export interface Load {
     | "mixed"
     | "fan-out"
     | "watch-delay"
+    | "warm-up-writes"
     | "paced-put"
     | "paced-range";
   readonly clients: number;
@@ -83,7 +89,7 @@ const WARM_UP_PAUSE_MS = 2_000;
 /** Puts at the leader, and reads and watches at a follower. Throws if the leader changes. */
 export function runLightLoad(cluster: ServerCluster, nodes: "new" | "warm"): Promise<LightTimes> {
   return underOneLeader(cluster, async (leader) => {
-    const endpoints = [leader, cluster.after(leader)].map((at) => cluster.urls[at]).join(",");
+    const endpoints = leaderAndFollower(cluster, leader);
     if (nodes === "warm") {
       await runAt(cluster, endpoints, { ...LIGHT, work: "warm-up" });
       await sleep(WARM_UP_PAUSE_MS);
@@ -95,6 +101,23 @@ export function runLightLoad(cluster: ServerCluster, nodes: "new" | "warm"): Pro
     );
     return { ...times, requestCpu: cpu / 1_000 };
   });
+}
+
+/** Puts at the node after the leader, and then watches there for puts at the leader. */
+export function runFollowerLoad(cluster: ServerCluster, leader: number): Promise<FollowerTimes> {
+  const load = { work: "at-follower", clients: 15, seconds: 5 };
+  return runAt<FollowerTimes>(cluster, leaderAndFollower(cluster, leader), load);
+}
+
+/** Gives every node puts to serve, and events to send. */
+export async function warmUpWrites(cluster: ServerCluster): Promise<Measured> {
+  const figures = await runLoad(cluster, { ...LIGHT, work: "warm-up-writes" });
+  await sleep(WARM_UP_PAUSE_MS);
+  return figures;
+}
+
+function leaderAndFollower(cluster: ServerCluster, leader: number): string {
+  return [leader, cluster.after(leader)].map((at) => cluster.urls[at]).join(",");
 }
 
 function runAt<Figures>(

@@ -12,7 +12,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { plotOf } from "../../dev/docs/ratio-plot.ts";
 import { ratiosIn } from "../../dev/docs/ratios.ts";
 import { until } from "../../test/support/until.ts";
-import { ETCD, QUORATE, ServerCluster, type ServerKind } from "./cluster.ts";
+import { type ClusterOptions, ETCD, QUORATE, ServerCluster, type ServerKind } from "./cluster.ts";
 import { CONSUL } from "./consul.ts";
 import { isInstalled, prepareAll, serverVersions } from "./programs.ts";
 import { missedGoals, type Result, tablesOf } from "./report.ts";
@@ -73,13 +73,13 @@ function kindsOf(stage: Stage): readonly ServerKind[] {
   return [QUORATE, ETCD];
 }
 
+function optionsOf(stage: Stage, tls: Certificates | null): ClusterOptions {
+  const { roundTripMs = 0, farRoundTripMs = 0, electionMs = null } = stage;
+  return { tls, roundTripMs, farRoundTripMs, electionMs };
+}
+
 /** Runs the rounds on one cluster of each server, after one more round that warms them up. */
-async function runInTurns(stage: Stage, tls: Certificates | null): Promise<readonly Sample[]> {
-  const options = {
-    tls,
-    roundTripMs: stage.roundTripMs ?? 0,
-    electionMs: stage.electionMs ?? null,
-  };
+async function runInTurns(stage: Stage, options: ClusterOptions): Promise<readonly Sample[]> {
   const clusters = kindsOf(stage).map(
     (kind, at) => new ServerCluster(kind, PORT + 20 * at, options),
   );
@@ -99,12 +99,12 @@ async function runInTurns(stage: Stage, tls: Certificates | null): Promise<reado
 }
 
 /** Runs each round on a new cluster. Two clusters with large data may not fit in memory. */
-async function runFresh(stage: Stage): Promise<readonly Sample[]> {
+async function runFresh(stage: Stage, options: ClusterOptions): Promise<readonly Sample[]> {
   const samples: Sample[] = [];
   for (let round = 1; round <= ROUNDS; round++) {
     progress(`${stage.name}: round ${round} of ${ROUNDS}`);
     for (const kind of kindsOf(stage)) {
-      const cluster = new ServerCluster(kind, PORT);
+      const cluster = new ServerCluster(kind, PORT, options);
       try {
         samples.push(...(await runOn(cluster, [], stage.scenarios)));
       } finally {
@@ -116,7 +116,8 @@ async function runFresh(stage: Stage): Promise<readonly Sample[]> {
 }
 
 async function measure(stage: Stage, tls: Certificates | null): Promise<readonly Result[]> {
-  const samples = await (stage.isFresh === true ? runFresh(stage) : runInTurns(stage, tls));
+  const runRounds = stage.isFresh === true ? runFresh : runInTurns;
+  const samples = await runRounds(stage, optionsOf(stage, tls));
   return stage.scenarios.map((scenario) => {
     const of = (kind: ServerKind) =>
       samples
@@ -130,10 +131,20 @@ function progress(line: string): void {
   process.stderr.write(`${(performance.now() / 1_000).toFixed(0).padStart(4)} s  ${line}\n`);
 }
 
-const stages = STAGES.map((stage) => {
-  return { ...stage, scenarios: stage.scenarios.filter(({ name }) => ONLY.test(name)) };
-}).filter(({ scenarios }) => scenarios.length > 0);
-if (stages.length === 0) throw new Error(`no scenario matches ONLY=${ONLY.source}`);
+/** Keeps the scenarios that match `ONLY`, and that this machine can run. */
+async function selectFrom(stage: Stage): Promise<Stage> {
+  const scenarios: Scenario[] = [];
+  for (const scenario of stage.scenarios.filter(({ name }) => ONLY.test(name))) {
+    const reason = (await scenario.missing?.()) ?? null;
+    if (reason === null) scenarios.push(scenario);
+    else progress(`"${scenario.name}" is skipped: ${reason}`);
+  }
+  return { ...stage, scenarios };
+}
+
+const selected = await Promise.all(STAGES.map(selectFrom));
+const stages = selected.filter(({ scenarios }) => scenarios.length > 0);
+if (stages.length === 0) throw new Error(`no scenario to run matches ONLY=${ONLY.source}`);
 if (!(ROUNDS >= 3)) throw new Error("ROUNDS must be a number of at least 3");
 prepareAll();
 const versions = serverVersions();

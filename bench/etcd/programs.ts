@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { delimiter, join } from "node:path";
+import { delimiter, join, resolve } from "node:path";
 
 /** The etcd version to build if none is installed. */
 const VERSION = "v3.7.4";
@@ -21,8 +21,8 @@ const ROOT = join(import.meta.dirname, "../..");
 const CACHE = join(ROOT, "node_modules/.cache/etcd", VERSION);
 const LOAD_SOURCE = join(import.meta.dirname, "load");
 
-/** The built program, which starts faster than the source. */
-export const QUORATE_PROGRAM = join(ROOT, "dist/quorate.js");
+/** The built program, which starts faster than the source. `PROGRAM` names another build. */
+export const QUORATE_PROGRAM = resolve(process.env["PROGRAM"] || join(ROOT, "dist/quorate.js"));
 
 interface GoProgram {
   readonly package: string;

@@ -1,8 +1,16 @@
 /** What `make bench-etcd` measures, and the goals. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ServerCluster } from "./cluster.ts";
-import { readAtFollower } from "./follower.ts";
-import { type Benchmark, type Load, runBenchmark, runLightLoad, runLoad } from "./loads.ts";
+import { measureFarMember, measureSlowFollower, readAtFollower } from "./follower.ts";
+import {
+  type Benchmark,
+  type Load,
+  runBenchmark,
+  runLightLoad,
+  runLoad,
+  warmUpWrites,
+} from "./loads.ts";
+import { straceMissing } from "./slow-syncs.ts";
 import { compactedMiB, failoverMs, idlePercent, restartMs } from "./states.ts";
 
 const SECONDS = Number(process.env["SECONDS"] ?? 2);
@@ -10,8 +18,6 @@ const OBJECTS = Number(process.env["OBJECTS"] ?? 20_000);
 const LARGE_OBJECTS = Number(process.env["LARGE_OBJECTS"] ?? 150_000);
 export const KEYS = Number(process.env["KEYS"] ?? 1_000_000);
 export const KEYS_SECONDS = Number(process.env["KEYS_SECONDS"] ?? 60);
-/** A p99 needs at least 1,000 puts. At 20 a second, this gives about 1,200. */
-const WATCH_SECONDS = Math.max(SECONDS, 60);
 
 export type Figure =
   | "rate"
@@ -35,6 +41,8 @@ export interface Scenario {
   readonly measure: Measure;
   /** The figures to print, each with its goal as a multiple of etcd's figure, or null. */
   readonly goals: Partial<Record<Figure, number | null>>;
+  /** Returns why this machine cannot run the scenario, or null if it can. */
+  missing?(): Promise<string | null>;
 }
 
 /** Scenarios that share one cluster of each server. */
@@ -45,6 +53,8 @@ export interface Stage {
   readonly hasTls?: boolean;
   /** The delay between nodes. */
   readonly roundTripMs?: number;
+  /** The delay to the member that a scenario moves away. */
+  readonly farRoundTripMs?: number;
   /** Replaces the default election timeouts, which differ. */
   readonly electionMs?: number;
   /** Whether each round starts with empty clusters, and no round warms them up. */
@@ -115,8 +125,6 @@ function kubernetes(objects: number, bytes: number, updates: number) {
 const small = kubernetes(OBJECTS, 4_096, Math.ceil(2_500 * SECONDS));
 const large = kubernetes(LARGE_OBJECTS, 15_000, Math.ceil(LARGE_OBJECTS / 10));
 
-const watchDelay: Measure = (cluster) =>
-  runLoad(cluster, { work: "watch-delay", clients: 20, seconds: WATCH_SECONDS });
 const writeAtFollower: Measure = (cluster) =>
   runLoad(cluster, { work: "write", clients: 64, seconds: SECONDS, isAtFollower: true });
 
@@ -131,7 +139,6 @@ const SMALL: Stage = {
     scenario("Range, 64 clients", benchmark("range", 64, 12_000), { rate: 1.65, cpu: 0.46 }),
     scenario("Range, 1,000 clients", benchmark("range", 1_000, 15_000), { rate: 1.55, cpu: 0.4 }),
     scenario("Fan-out", load("fan-out", 1_000), { rate: 1.5 }),
-    scenario("Watch delay", watchDelay, { p50: 1.5, p99: 2 }),
     ...prefixed("Kubernetes", [
       scenario("updates", small.update, { rate: 1.6, cpu: 0.7 }),
       scenario("lists", small.list, { rate: 1.5, cpu: 0.6 }),
@@ -191,6 +198,50 @@ const LIGHT: Stage = {
   name: "light load",
   isFresh: true,
   scenarios: [light("new", null), light("warm", 1.5)],
+};
+
+const { after: onWarmNodes } = dataSet(warmUpWrites);
+/** Keeps most of the work after a start out of the memory of a nearly empty member. */
+const STARTED_MS = 5_000;
+const SLOW_SYNC_MS = 30;
+
+const startedMemory: Measure = async (cluster) => {
+  await sleep(STARTED_MS);
+  return memory(cluster);
+};
+
+function watchDelay(perSecond: number, secondsMin: number, goals: Scenario["goals"]): Scenario {
+  const seconds = Math.max(SECONDS, secondsMin);
+  const puts = { work: "watch-delay", clients: perSecond, seconds } as const;
+  const measure = onWarmNodes((cluster) => runLoad(cluster, puts));
+  return scenario(`Watch delay, ${perSecond.toLocaleString("en")} writes a second`, measure, goals);
+}
+
+/** The nodes hold one key, until the first scenario that needs warm nodes. */
+const WAITS: Stage = {
+  name: "waits on loopback",
+  isFresh: true,
+  scenarios: [
+    scenario("Nearly empty: memory", startedMemory, { memory: null }),
+    scenario("Nearly empty: restart", restart, { time: null }),
+    // A p99 needs at least 1,000 puts, which would take 50 seconds at this rate.
+    watchDelay(20, 10, { p50: 1.5 }),
+    watchDelay(200, 6, { p50: 1.5, p99: 2 }),
+    watchDelay(2_000, 4, { p50: 1.5, p99: 2 }),
+    {
+      name: "Slow follower",
+      measure: onWarmNodes((cluster) => measureSlowFollower(cluster, SLOW_SYNC_MS)),
+      goals: { put: null, event: null },
+      missing: straceMissing,
+    },
+  ],
+};
+
+const FAR_MEMBER: Stage = {
+  name: "one far member",
+  isFresh: true,
+  farRoundTripMs: 40,
+  scenarios: [scenario("Far member", onWarmNodes(measureFarMember), { put: 1.15, event: 1.15 })],
 };
 
 const LARGE: Stage = {
@@ -294,6 +345,8 @@ export const STAGES: readonly Stage[] = [
   HTTP,
   NEW_CLUSTER,
   LIGHT,
+  WAITS,
+  FAR_MEMBER,
   MUTUAL_TLS,
   DISTANCE,
   FOLLOWER,

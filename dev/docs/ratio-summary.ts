@@ -11,7 +11,7 @@ export const SUMMARY_ROWS: readonly string[] = [
   "Kubernetes: updates",
   "Light, new nodes: put",
   "Light, warm nodes: put",
-  "Watch delay, median",
+  "Watch delay, 20 writes a second, median",
   "Failover, equal timeouts",
   "Idle CPU, share of a core",
   "Kubernetes: restart",

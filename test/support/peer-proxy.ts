@@ -16,10 +16,14 @@ interface Connection {
   readonly far: Socket;
 }
 
+/** The name in the `quorate-from` header of a request, or the peer URL that etcd sends. */
+export function senderOf(chunk: Buffer): string | null {
+  return /^(?:quorate-from|x-peerurls): (\S+)/im.exec(chunk.toString("latin1"))?.[1] ?? null;
+}
+
 /**
- * Identifies the sender of a connection by the `quorate-from` header, or by the peer URL that etcd
- * sends. The traffic of a partitioned node is dropped while its connections stay open, as when a
- * cable is pulled. `heal` closes those connections.
+ * The traffic of a partitioned node is dropped while its connections stay open, as when a cable is
+ * pulled. `heal` closes those connections.
  */
 export class PeerProxy {
   readonly target: number;
@@ -113,8 +117,7 @@ export class PeerProxy {
     const toFar = this.#pipe(far, () => this.#droppingRequests.has(connection.from));
     const toNear = this.#pipe(near, () => this.#droppingResponses.has(connection.from));
     near.on("data", (chunk: Buffer) => {
-      const [, from] = /^(?:quorate-from|x-peerurls): (\S+)/im.exec(chunk.toString("latin1")) ?? [];
-      if (from !== undefined) connection.from = from;
+      connection.from = senderOf(chunk) ?? connection.from;
       tap(chunk);
       toFar(chunk);
     });

@@ -64,6 +64,39 @@ func light() {
 	}))
 }
 
+// atFollower puts at the second endpoint, before it has a watch. It then measures the time from a
+// put at the first endpoint to its event at the second. Each part lasts for the duration.
+func atFollower() {
+	follower, puts := connect()[1], newRun()
+	put := func() {
+		_, err := follower.Put(ctx, lightKey, smallValue)
+		check(err)
+	}
+	put() // Connects before the measurement.
+	withPauses(func() { puts.measure(put) })
+	client, written := newLightClient(), 0
+	withPauses(func() {
+		client.put()
+		written++
+		client.watchers.await(written)
+	})
+	check(json.NewEncoder(os.Stdout).Encode(map[string]any{
+		"count": len(puts.latencies) + written,
+		"put":   puts.ms(500), "shortestPut": puts.ms(0),
+		"event": client.events.ms(500), "shortestEvent": client.events.ms(0),
+	}))
+}
+
+// withPauses repeats a request for the duration, at most once for each client per second. The pause
+// lets the slowest member finish the previous request.
+func withPauses(request func()) {
+	pause := time.Second / time.Duration(*clients)
+	for start := time.Now(); time.Since(start) < *duration; {
+		time.Sleep(pause + rand.N(pause/2))
+		request()
+	}
+}
+
 // warmUp sends the requests of the light load without pauses.
 func warmUp() {
 	client, run := newLightClient(), newRun()

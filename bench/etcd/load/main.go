@@ -33,6 +33,7 @@ var loads = map[string]func(){
 	"watch-delay": watchDelay, "steady": steady, "crowd": crowd, "arrive": arriveAtBusyNode,
 	"burst": burst, "trickle": trickle, "hold-leases": holdLeases, "light": light, "warm-up": warmUp,
 	"fill-keys": fillKeys, "overwrite-keys": overwriteKeys, "first-calls": firstCalls,
+	"at-follower": atFollower, "warm-up-writes": warmUpWrites,
 	"paced-put":   pacedRequests(etcd.OpPut("paced", smallValue)),
 	"paced-range": pacedRequests(etcd.OpGet("paced")),
 }
