@@ -42,6 +42,12 @@ const SHRINKS_LATE = "--memory-reducer-delay-ms=60000";
  * Buffer is such a call, and allocates memory to flatten the string.
  */
 const NO_FAST_API_CALLS = "--no-turbo-fast-api-calls";
+/**
+ * Optimizing undici's HTTP parser, which is WebAssembly, costs more time and memory than it saves.
+ * With this flag, V8 optimizes only function 0 of a module. That is the loop of crc32c-reducer.ts,
+ * which would otherwise take almost twice the time.
+ */
+const OPTIMIZES_ONLY_CRC = "--wasm-tier-up-filter=0";
 
 interface Collection extends PerformanceNodeEntry {
   readonly detail: { readonly kind: number };
@@ -90,6 +96,7 @@ export function setV8Flags(): void {
   set();
   setFlagsFromString(KEEPS_CLASSES);
   setFlagsFromString(NO_FAST_API_CALLS);
+  setFlagsFromString(OPTIMIZES_ONLY_CRC);
   if (isAtLeast(process.versions.v8, 14, 6)) setFlagsFromString(SHRINKS_LATE);
   const observer = new PerformanceObserver((list) => {
     const kinds = (list.getEntries() as Collection[]).map(({ detail }) => detail.kind);

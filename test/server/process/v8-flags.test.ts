@@ -1,10 +1,12 @@
 /** A node sets only flags that its V8 version supports. */
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { describe, expect, test } from "vitest";
 import { gcFlags } from "../../../src/server/process/v8-flags.ts";
 
 const ACCOUNTED = "--external-memory-accounted-in-global-limit";
 const MIB = 1024 * 1024;
+const quotedUrlOf = (file: string) =>
+  JSON.stringify(new URL(`../../../src/${file}`, import.meta.url));
 const heapOf = (used: number, limit = 4096) => ({
   used_heap_size: (used / 2) * MIB,
   external_memory: (used / 2) * MIB,
@@ -21,10 +23,9 @@ describe("V8 flags", () => {
   });
 
   test("a node survives a collection that deoptimizes the caller of a Buffer method", () => {
-    const module = new URL("../../../src/server/process/v8-flags.ts", import.meta.url);
     // The optimized code refers to a dead callback. Flattening a long string then collects it.
     const script = `
-      import { setV8Flags } from ${JSON.stringify(module)};
+      import { setV8Flags } from ${quotedUrlOf("server/process/v8-flags.ts")};
       setV8Flags();
       const buffer = Buffer.alloc(8);
       function write(text, callback) {
@@ -43,6 +44,27 @@ describe("V8 flags", () => {
     const flags = ["--allow-natives-syntax", "--gc-global", "--no-concurrent-recompilation"];
     const args = [...flags, "--input-type=module", "--eval", script];
     expect(execFileSync(process.execPath, args, { encoding: "utf8", stdio: "pipe" })).toBe("400");
+  });
+
+  test("of all WebAssembly, V8 optimizes only the checksum, and reports no unknown flag", () => {
+    const script = `
+      import { once } from "node:events";
+      import { createServer } from "node:http";
+      import { setFlagsFromString } from "node:v8";
+      import { request } from "undici";
+      import { crc32c } from ${quotedUrlOf("lib/crc32c.ts")};
+      import { setV8Flags } from ${quotedUrlOf("server/process/v8-flags.ts")};
+      setV8Flags();
+      setFlagsFromString("--trace-wasm-compilation-times");
+      crc32c(new Uint8Array(${16 * MIB}));
+      const server = createServer((_, response) => response.end()).listen(0, "127.0.0.1");
+      await once(server, "listening");
+      for (let i = 0; i < 200; i++) await request("http://127.0.0.1:" + server.address().port);
+      process.exit();`;
+    const args = ["--wasm-sync-tier-up", "--no-warnings", "--input-type=module", "--eval", script];
+    const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
+    expect(stderr).toBe("");
+    expect(stdout.match(/#\d+ using TurboFan/g)).toEqual(["#0 using TurboFan"]);
   });
 
   test("the flag that counts byte arrays is set only from V8 13.6 to 14.7", () => {
