@@ -86,14 +86,14 @@ export async function openNode(
   const store = new KvStore(undefined, guard);
   const raftEvents: RaftEvents = new EventEmitter();
   // Raft calls this only in its turns, when the service exists.
-  const hasWatchers = (): boolean => store.format >= FORMAT_4 && service.watches.count > 0;
+  const hasWaiters = (): boolean => store.format >= FORMAT_4 && service.hasWaiters;
   const { opened, identity, damage } = await open({
     identity: self.identity,
     newIncarnation,
     canRebuild: (found) => canRebuild(disk, config, found),
     raft: {
       ...raftOptions(config, self.bootstrap, limits),
-      hasWatchers,
+      hasWaiters,
       isCongested: (peer) => transport.isCongested(peer),
       pauseMs: followCpuLimit(jobs),
     },

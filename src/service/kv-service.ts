@@ -372,6 +372,14 @@ export class KvService {
     return token?.endsAt ?? Number.POSITIVE_INFINITY;
   }
 
+  /**
+   * Whether any client waits for a write that another client has yet to make. Long polls, and
+   * etcd's locks and elections, use watches.
+   */
+  get hasWaiters(): boolean {
+    return this.watches.count > 0 || this.locks.queues.hasWaiters || this.#readBarrier.hasWaiters;
+  }
+
   /** The cluster id of the peer protocol, or null if unknown. */
   get foundingId(): string | null {
     return this.#deps.clusterIds?.founding ?? null;

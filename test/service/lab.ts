@@ -199,7 +199,7 @@ export class Lab {
     const opened = await new Promise<OpenNode<KvResult> | StorageError>((done) => {
       openNode<KvResult>(
         {
-          raft: this.#raftOptions(id, ids),
+          raft: { ...this.#raftOptions(id, ids), hasWaiters: () => service.hasWaiters },
           recoveringAs: null,
           random: new Prng(randomUUID()),
           snapshots: {

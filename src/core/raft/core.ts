@@ -88,6 +88,8 @@ export class Core {
   verified: Index = asIndex(0);
   /** The last index that this node has acknowledged, according to the current leader. */
   acknowledged: Index = asIndex(0);
+  /** Whether the last acknowledgement said that clients wait for commits. */
+  hasReportedWaiters = false;
   /** The highest read index from the current leader. It may arrive before its entries. */
   readIndex: Index = asIndex(0);
   /** The index of the entry that completed a recovery in this process, or null. */

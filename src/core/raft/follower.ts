@@ -53,8 +53,19 @@ export function onAppend(core: Core, m: MessageOf<"append">): void {
   }
   // The log may be longer than this message. Those entries may differ from the leader's.
   const matchIndex = asIndex(m.prevIndex + m.entries.length);
+  const needsResponse = !isCommitNotification(core, m);
   log.commitTo(asIndex(Math.min(m.commit, matchIndex)));
-  acknowledge(core, m.from, matchIndex);
+  if (needsResponse) acknowledge(core, m.from, matchIndex);
+}
+
+/**
+ * Whether an append only reports a new commit of entries that this node has already accepted. Its
+ * earlier acknowledgement covers them. If that was lost, the leader repeats the empty append, whose
+ * commit index is then no longer new.
+ */
+function isCommitNotification(core: Core, m: MessageOf<"append">): boolean {
+  const isNewCommit = m.prevIndex === m.commit && m.commit > core.log.committed;
+  return m.entries.length === 0 && isNewCommit && m.prevIndex <= core.verified;
 }
 
 export function onHeartbeat(core: Core, m: MessageOf<"heartbeat">): void {
@@ -62,6 +73,7 @@ export function onHeartbeat(core: Core, m: MessageOf<"heartbeat">): void {
   core.times.note(m.term, m.time, core.log);
   learnCommit(core, m.commit);
   if (core.isRolledBack) return;
+  reportNewWaiters(core, m.from);
   const { recovering } = core;
   const congested = core.options.isCongested?.(m.from) === true && { isCongested: true };
   if (core.isParticipating)
@@ -70,6 +82,12 @@ export function onHeartbeat(core: Core, m: MessageOf<"heartbeat">): void {
     core.reply(m.from, { type: "recoveryRequest", incarnation: recovering.request.incarnation });
   // This response only shows that the node is alive. Append responses report the real match index.
   else core.reply(m.from, { type: "appendedNonVoting", matchIndex: asIndex(0) });
+}
+
+/** Repeats the last acknowledgement, so that the leader knows of waiters before the next write. */
+function reportNewWaiters(core: Core, leader: NodeId): void {
+  if (core.hasReportedWaiters || !core.isParticipating || core.verified === 0) return;
+  if (core.options.hasWaiters?.() === true) acknowledge(core, leader, core.verified);
 }
 
 export function onCommit(core: Core, m: MessageOf<"commit">): void {
@@ -238,6 +256,7 @@ function acknowledge(core: Core, leader: NodeId, matchIndex: Index): void {
   core.verified = asIndex(Math.max(core.verified, matchIndex));
   commitToReadIndex(core);
   const type = core.isParticipating ? "appended" : "appendedNonVoting";
-  const watched = core.options.hasWatchers?.() === true && { hasWatchers: true };
-  core.sendAfterPersist(leader, { type, matchIndex, ...watched });
+  core.hasReportedWaiters = core.options.hasWaiters?.() === true;
+  const waiters = core.hasReportedWaiters && { hasWaiters: true };
+  core.sendAfterPersist(leader, { type, matchIndex, ...waiters });
 }

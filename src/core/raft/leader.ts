@@ -5,6 +5,7 @@
  * the last one.
  */
 import { assert, must } from "../../lib/assert.ts";
+import { commitFor, sendCommit } from "./commit-notification.ts";
 import { noteCongestedFollower } from "./congestion.ts";
 import type { Core } from "./core.ts";
 import { type Entry, ENTRY_HEADER_BYTES, encodeRecoveryRequest } from "./entry.ts";
@@ -20,13 +21,6 @@ import type { Millis } from "../../lib/clock.ts";
 import { asIndex, type Index, type NodeId, type Position } from "./types.ts";
 
 const NO_DATA = new Uint8Array(0);
-/** How long a commit notification is delayed, so that an append can carry it instead. */
-const COMMIT_DELAY_MS = 20;
-/**
- * The minimum interval between commit notifications to a follower that has watchers. This rate
- * limit protects write throughput.
- */
-const WATCHED_COMMIT_INTERVAL_MS = 5;
 /** How much a new leader may append to a full log: many deletes plus one large write. */
 const SPARE_BYTES_MAX = 2 * 1024 * 1024;
 /**
@@ -150,7 +144,7 @@ export function onAppended(
     if (m.matchIndex < core.log.base.index) return;
     progress.probeFrom(m.matchIndex + 1);
   }
-  progress.hasWatchers = m.type === "appended" && m.hasWatchers === true;
+  progress.hasWaiters = m.type === "appended" && m.hasWaiters === true;
   if (m.type === "appended") progress.noteAck(m.matchIndex, core.now);
   else progress.noteMatch(m.matchIndex);
   if (advanced) progress.retryAt = nextHeartbeatAt(core);
@@ -204,13 +198,6 @@ export function onRecoveryRequest(
   if (recoveryIndex !== null && recoveryIndex > progress.matchIndex) return;
   const data = encodeRecoveryRequest({ id: m.from, incarnation: m.incarnation });
   progress.recoveryIndex = core.appendNew("recovery", data).index;
-}
-
-/** Records that clients of the peer are waiting for the entry at `index` to commit. */
-export function awaitCommit(leader: Leader, peer: NodeId, index: Index): void {
-  const progress = leader.progress.get(peer);
-  if (progress === undefined) return;
-  progress.commitAwaited = asIndex(Math.max(progress.commitAwaited, index));
 }
 
 export function onUnreachable(leader: Leader, peer: NodeId): void {
@@ -322,30 +309,6 @@ function replicate(core: Core, peer: NodeId, progress: Progress): void {
   else sendCommit(core, peer, progress);
 }
 
-/**
- * Sends the commit index if no append has carried it. It is sent at once if the follower's clients
- * are waiting for it. Otherwise it is delayed, because under load the next append will carry it.
- */
-function sendCommit(core: Core, peer: NodeId, progress: Progress): void {
-  const commit = commitFor(core, progress);
-  if (commit <= progress.commitSent) {
-    progress.commitDueAt = null;
-    return;
-  }
-  const { tickMs } = core.options;
-  progress.commitDueAt ??= (core.now + Math.min(tickMs, COMMIT_DELAY_MS)) as Millis;
-  const isAwaited = progress.commitAwaited > progress.commitSent;
-  const dueAt = progress.hasWatchers
-    ? Math.min(progress.commitDueAt, progress.commitSentAt + WATCHED_COMMIT_INTERVAL_MS)
-    : progress.commitDueAt;
-  if (!isAwaited && core.now < dueAt) {
-    if (dueAt < core.lastTickAt + tickMs) core.requestTick(dueAt);
-    return;
-  }
-  progress.noteCommitSent(commit, core.now);
-  core.send(peer, { type: "commit", commit });
-}
-
 /** Whether an append is probably lost: the follower has since responded, but not to the append. */
 function isOverdue(core: Core, progress: Progress): boolean {
   if (!progress.hasUnacked || core.now < progress.retryAt) return false;
@@ -454,10 +417,6 @@ function noteResponse(core: Core, leader: Leader, from: NodeId): Progress | null
   if (progress === undefined) return null;
   progress.heardAt = core.now;
   return progress;
-}
-
-function commitFor(core: Core, progress: Progress): Index {
-  return asIndex(Math.min(core.log.committed, progress.matchIndex));
 }
 
 /** Pauses appends to the follower until it responds again. */

@@ -54,8 +54,8 @@ export type MessageBody =
   | {
       readonly type: "appended";
       readonly matchIndex: Index;
-      /** Whether clients have watches on the follower. See `RaftOptions.hasWatchers`. */
-      readonly hasWatchers?: boolean | undefined;
+      /** Whether the follower's clients wait for any commit. See `RaftOptions.hasWaiters`. */
+      readonly hasWaiters?: boolean | undefined;
     }
   /**
    * Like `appended`, but from a node that is recovering or has not joined. It does not count toward

@@ -36,10 +36,10 @@ export interface RaftOptions {
    */
   readonly readOverlapMs?: number;
   /**
-   * Whether to tell the leader that clients watch this node, so that it announces commits promptly.
+   * Whether to tell the leader that clients wait for any commit, so that it announces them at once.
    * It must return false while the leader may run a release before 0.3.0, which rejects the flag.
    */
-  readonly hasWatchers?: () => boolean;
+  readonly hasWaiters?: () => boolean;
   /** Whether messages to the peer wait for the network, as opposed to its disk. */
   readonly isCongested?: (peer: NodeId) => boolean;
   /** The interval between `tick` inputs. A much longer gap means that the process was paused. */

@@ -12,6 +12,7 @@
  * sends more appends before the responses, within a window. In mode `snapshot` it sends no appends.
  */
 import { assert } from "../../lib/assert.ts";
+import { type Pace, Pacer } from "../../lib/pacer.ts";
 import { Lag } from "./lag.ts";
 import type { Window } from "./options.ts";
 import type { Millis } from "../../lib/clock.ts";
@@ -28,6 +29,11 @@ export type ProgressMode = "probe" | "replicate" | "snapshot";
  * reads wait for the disk once that is reached.
  */
 const AWAITED_WINDOWS = 16;
+/**
+ * Limits the commit notifications for a follower's waiters. At a higher rate of commits, the next
+ * append soon carries the index, and separate messages would reduce the throughput.
+ */
+const COMMIT_PACE: Pace = { intervalMs: 2, burstMs: 30 };
 
 /**
  * Invariants: `ackedIndex <= matchIndex < nextIndex`; `inflight` is empty except in `replicate`.
@@ -61,10 +67,10 @@ export class Progress {
   isFast = false;
   /** The last commit index that was sent to the follower. */
   commitSent: Index = asIndex(0);
-  /** When `commitSent` last advanced. */
-  commitSentAt = Number.NEGATIVE_INFINITY;
-  /** Whether the follower's last acknowledgement said that it has watchers. */
-  hasWatchers = false;
+  /** Counts the messages that have advanced `commitSent`. */
+  readonly commitPacer = new Pacer();
+  /** Whether the follower's last acknowledgement said that its clients wait for any commit. */
+  hasWaiters = false;
   /** The highest index whose commit the follower's clients are waiting for. */
   commitAwaited: Index = asIndex(0);
   /** When to send the commit index if no append has carried it. */
@@ -126,14 +132,15 @@ export class Progress {
 
   /** Whether committed entries must be sent despite a full window, because clients await them. */
   isUrgent(window: Window, committed: Index): boolean {
-    const isAwaited = this.nextIndex <= Math.min(this.commitAwaited, committed);
+    const awaited = this.hasWaiters ? committed : Math.min(this.commitAwaited, committed);
+    const isAwaited = this.nextIndex <= awaited;
     return isAwaited && this.inflight.length < AWAITED_WINDOWS * window.messages;
   }
 
   noteCommitSent(commit: Index, now: Millis): void {
     if (commit <= this.commitSent) return;
     this.commitSent = commit;
-    this.commitSentAt = now;
+    this.commitPacer.note(now, COMMIT_PACE);
     this.commitDueAt = null;
   }
 

@@ -6,6 +6,7 @@
 import { unreachable } from "../../lib/assert.ts";
 import { countOwnVote, onPreVoteResponse, onVoteResponse } from "./candidate.ts";
 import type { MemberChange } from "./change.ts";
+import { awaitCommit } from "./commit-notification.ts";
 import { noteSlowForward } from "./congestion.ts";
 import { Core } from "./core.ts";
 import {
@@ -23,7 +24,6 @@ import {
 } from "./follower.ts";
 import { onReadIndex } from "./follower-reads.ts";
 import {
-  awaitCommit,
   snapshotRetentionIndex,
   advanceLeader,
   onAppended,

@@ -101,8 +101,9 @@ function mayLeaveJoint(core: Core, leader: Leader): boolean {
   const { configuration } = core;
   return configuration.members.every(({ id }) => {
     const progress = leader.progress.get(id);
-    const isNotified = progress === undefined || progress.commitSent >= progress.commitAwaited;
-    return isNotified || isMemberAfterChange(configuration, id);
+    if (progress === undefined || isMemberAfterChange(configuration, id)) return true;
+    // A commit index can be sent before the acknowledgement, and is useless without its entries.
+    return Math.min(progress.commitSent, progress.matchIndex) >= progress.commitAwaited;
   });
 }
 

@@ -32,7 +32,7 @@ const time = wire.optionalLast(uint);
 const entry = mapped(wire.sharedBytes, ({ bytes }: Entry) => bytes, decodeEntryCopy);
 const entries = wire.list(entry, Number.POSITIVE_INFINITY);
 const append = fields({ term, prevIndex: index, prevTerm: term, commit: index, entries });
-const appended = fields({ term, matchIndex: index, hasWatchers: wire.optionalLast(bool) });
+const appended = fields({ term, matchIndex: index, hasWaiters: wire.optionalLast(bool) });
 const heartbeatResponse = fields({ term, readSeq: uint, isCongested: wire.optionalLast(bool) });
 
 const message = wire.variants({

@@ -36,9 +36,15 @@ export interface ReadGuarantee {
 /** All promises reject with a ServiceError, at the deadline at the latest. */
 export class ReadBarrier {
   readonly #deps: ReadBarrierDeps;
+  #revisionWaiters = 0;
 
   constructor(deps: ReadBarrierDeps) {
     this.#deps = deps;
+  }
+
+  /** Whether any read waits for a revision that is not yet written. */
+  get hasWaiters(): boolean {
+    return this.#revisionWaiters > 0;
   }
 
   /**
@@ -183,7 +189,8 @@ export class ReadBarrier {
   /** Waits for the write that creates a revision. */
   #waitForRevision(revision: number, deadline: Millis): Promise<void> {
     const { store, clock } = this.#deps;
-    return new Promise((resolve, reject) => {
+    this.#revisionWaiters += 1;
+    return new Promise<void>((resolve, reject) => {
       const stopTimer = clock.after(deadline - clock.now(), () => {
         stopListening();
         reject(notReached(store, revision, "it was not written before the timeout"));
@@ -194,6 +201,8 @@ export class ReadBarrier {
         stopTimer();
         resolve();
       });
+    }).finally(() => {
+      this.#revisionWaiters -= 1;
     });
   }
 }

@@ -84,6 +84,10 @@ export class LockQueues {
     return this.#last;
   }
 
+  get hasWaiters(): boolean {
+    return this.#waiting.size > 0;
+  }
+
   has(key: Key): boolean {
     return this.#deps.store.get(key) !== null;
   }

@@ -40,13 +40,13 @@ test("a follower with waiting clients is sent the commit index at once", () => {
 });
 
 /** Commits one entry, which the follower acknowledges. Returns the leader's output. */
-function commitOne(leader: TestLeader, hasWatchers: boolean): Ready {
+function commitOne(leader: TestLeader, hasWaiters: boolean): Ready {
   const matchIndex = leader.propose();
   leader.drain();
-  return leader.receive(PEER, { type: "appended", matchIndex, hasWatchers });
+  return leader.receive(PEER, { type: "appended", matchIndex, hasWaiters });
 }
 
-test("a follower is sent the commit index at once for as long as it has watchers", () => {
+test("a follower is sent the commit index at once for as long as it has waiters", () => {
   const leader = new TestLeader("n1,n2");
   leader.tick();
   expect(commitsIn(commitOne(leader, true))).toEqual([2]);
@@ -54,15 +54,59 @@ test("a follower is sent the commit index at once for as long as it has watchers
   expect(commitsIn(commitOne(leader, false))).toEqual([]);
 });
 
-test("watchers cause no extra commit messages between back-to-back writes", () => {
+/** Writes at this interval. Returns how many of the last 50 commits got a message at once. */
+function countImmediateCommits(intervalMs: number): number {
   const leader = new TestLeader("n1,n2");
-  leader.tick();
-  commitOne(leader, true);
-  for (let count = 0; count < 20; count++) {
-    expect([leader.tick(1), commitOne(leader, true)].flatMap(commitsIn)).toEqual([]);
-  }
-  expect(leader.drain().tickAt).toBe(leader.now + 5);
-  expect(commitsIn(leader.tick(5))).toEqual([22]);
+  const counts = Array.from({ length: 100 }, () => {
+    leader.tick(intervalMs);
+    return commitsIn(commitOne(leader, true)).length;
+  });
+  return counts.slice(50).filter((count) => count > 0).length;
+}
+
+test("at 200 writes a second, waiters get each commit at once", () => {
+  expect(countImmediateCommits(5)).toBe(50);
+});
+
+test("at 1,000 writes a second, the appends carry the commits for waiters", () => {
+  expect(countImmediateCommits(1)).toBe(0);
+});
+
+test("the last commit of a sustained load is sent after a short delay", () => {
+  const leader = new TestLeader("n1,n2");
+  for (let count = 0; count < 50; count++) commitOne(leader, true);
+  expect(leader.drain().tickAt).toBe(leader.now + 2);
+  expect(commitsIn(leader.tick(2))).toEqual([51]);
+});
+
+test.each([
+  ["a forwarded write", (leader: TestLeader) => leader.raft.awaitCommit(PEER, 2)],
+  [
+    "waiters",
+    (leader: TestLeader) =>
+      leader.receive(PEER, { type: "appended", matchIndex: 1, hasWaiters: true }),
+  ],
+])("a follower with %s is sent the commit before it acknowledges the entry", (_, wait) => {
+  const leader = new TestLeader("n1,n2,n3");
+  wait(leader);
+  leader.propose();
+  leader.drain();
+  expect(leader.receive("n3", { type: "appended", matchIndex: 2 }).messages).toMatchObject([
+    { to: PEER, type: "append", prevIndex: 2, entries: [], commit: 2 },
+  ]);
+  const ack = { type: "appended", matchIndex: 2, hasWaiters: true };
+  expect(leader.receive(PEER, ack).messages).toEqual([]);
+});
+
+test("a follower with waiters gets committed entries despite a full window", () => {
+  const leader = new TestLeader("n1,n2,n3", { window: { messages: 1, bytes: 1_000_000 } });
+  leader.receive(PEER, { type: "appended", matchIndex: 1, hasWaiters: true });
+  const [, { messages }] = [2, 3].map((matchIndex) => {
+    leader.propose();
+    leader.drain();
+    return leader.receive("n3", { type: "appended", matchIndex });
+  });
+  expect(messages).toMatchObject([{ to: PEER, entries: [{ index: 3 }], commit: 3 }]);
 });
 
 test("a follower that becomes reachable again is contacted before the next heartbeat", () => {

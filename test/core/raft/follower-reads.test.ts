@@ -50,5 +50,8 @@ test.each([
     sent.push(...leader.drain().messages);
     sent.push(...leader.receive("n3", { type: "appended", matchIndex: index }).messages);
   }
-  expect(sent.filter(({ to, type }) => to === "n2" && type === "append")).toHaveLength(expected);
+  const appends = sent.filter(({ to, type }) => to === "n2" && type === "append");
+  expect(appends.filter(({ entries }) => entries.length > 0)).toHaveLength(expected);
+  // At most one notification follows each entry.
+  expect(appends.length).toBeLessThanOrEqual(2 * expected);
 });

@@ -37,11 +37,14 @@ test("a removal completes only after the member learns that its write committed"
   const joint = removeAfterWrite(leader);
   expect(leader.raft.core.log.committed).toBe(joint);
   expect(isChanging(leader)).toBe(true);
-  const { messages } = leader.receive(REMOVED, { type: "appended", matchIndex: joint });
-  expect(messages).toContainEqual(
-    expect.objectContaining({ to: REMOVED, type: "commit", commit: joint }),
-  );
+  // The write's append was lost, so the member rejects the commit notification.
+  const rejection = { type: "appendRejected", prevIndex: joint, hint: 1, hintTerm: 1 };
+  expect(leader.receive(REMOVED, rejection).messages).toMatchObject([
+    { to: REMOVED, type: "append", prevIndex: 1, commit: joint },
+  ]);
   leader.tick();
+  expect(isChanging(leader)).toBe(true);
+  leader.receive(REMOVED, { type: "appended", matchIndex: joint });
   expect(isChanging(leader)).toBe(false);
 });
 

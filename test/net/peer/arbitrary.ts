@@ -92,7 +92,7 @@ export const byType: Record<Exclude<Message["type"], "snapshot">, fc.Arbitrary<M
   vote: of("vote", { lastIndex: index, lastTerm: term, isTransfer: fc.boolean() }),
   voteResponse: of("voteResponse", { granted: fc.boolean(), time }),
   append,
-  appended: of("appended", { matchIndex: index, hasWatchers: fc.constantFrom(true, undefined) }),
+  appended: of("appended", { matchIndex: index, hasWaiters: fc.constantFrom(true, undefined) }),
   appendRejected: of("appendRejected", { prevIndex: index, hint: index, hintTerm: term }),
   heartbeat: of("heartbeat", { commit: index, readSeq: number, time }),
   heartbeatResponse: of("heartbeatResponse", {

@@ -44,7 +44,7 @@ export const CALL_EXAMPLES = {
       message({ type: "preVoteResponse", round: 1, granted: true }),
       message({ type: "vote", lastIndex: 70_000, lastTerm: 6, isTransfer: true }),
       message({ type: "voteResponse", granted: false, time: undefined }),
-      message({ type: "appended", matchIndex: 2 ** 32, hasWatchers: undefined }),
+      message({ type: "appended", matchIndex: 2 ** 32, hasWaiters: undefined }),
       message({ type: "appendRejected", prevIndex: 9, hint: 5, hintTerm: 3 }),
       message({ type: "heartbeatResponse", readSeq: large, isCongested: undefined }),
       message({ type: "commit", commit: 200 }),

@@ -367,6 +367,7 @@ function normalizeTime(core: Core, writes: readonly PendingWrite[]): readonly Pe
       progress.heardAt = NOW;
       progress.ackedAt = NOW;
       progress.retryAt = NEVER;
+      progress.commitPacer.dueAt = NEVER;
       if (progress.commitDueAt !== null) progress.commitDueAt = NEVER;
       // Replication lag matters only for membership changes, which the model omits.
       progress.lag["samples"].length = 0;

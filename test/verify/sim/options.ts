@@ -175,7 +175,7 @@ export function raftOptions(options: SimOptions) {
     unappliedBytesMax: 1_000_000,
     // Hedged reads are enabled in a quarter of the runs.
     ...(options.windowMessages === 5 && { readHedgeMs: 5 }),
-    ...(options.windowMessages >= 5 && { readOverlapMs: 2, hasWatchers: () => true }),
+    ...(options.windowMessages >= 5 && { readOverlapMs: 2, hasWaiters: () => true }),
     ...options.raft,
   };
 }

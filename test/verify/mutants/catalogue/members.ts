@@ -332,4 +332,15 @@ export const members: readonly Mutation[] = [
       },
     ],
   },
+  {
+    id: "M15-leaves-joint-without-acknowledgement",
+    breaks: "A joint configuration ends once a commit is sent, although its entries may be lost.",
+    edits: [
+      {
+        file: reconfigure,
+        from: "Math.min(progress.commitSent, progress.matchIndex)",
+        to: "progress.commitSent",
+      },
+    ],
+  },
 ];

@@ -63,13 +63,36 @@ export const replication: readonly Mutation[] = [
     ],
   },
   {
+    id: "L3-notification-commits-unmatched",
+    breaks: "A commit beyond the acknowledged entries is sent without the entry's term.",
+    edits: [
+      {
+        file: "src/core/raft/commit-notification.ts",
+        from: "if (commit <= progress.matchIndex) return core.send",
+        to: "if (commit > 0) return core.send",
+      },
+    ],
+  },
+  {
+    id: "L3-notification-is-not-compared",
+    breaks: "A follower commits the entry that a notification names, whatever its term is.",
+    edits: [
+      {
+        file: follower,
+        from: "  if (!log.has(m.prevIndex, m.prevTerm)) {",
+        to: `  if (m.prevIndex === m.commit) log.commitTo(asIndex(Math.min(m.commit, log.lastIndex)));
+  if (!log.has(m.prevIndex, m.prevTerm)) {`,
+      },
+    ],
+  },
+  {
     id: "L4-matches-all-it-has",
     breaks: "A follower acknowledges its whole log, not what the append verified.",
     edits: [
       {
         file: follower,
-        from: "  acknowledge(core, m.from, matchIndex);",
-        to: "  acknowledge(core, m.from, log.lastIndex);",
+        from: ") acknowledge(core, m.from, matchIndex);",
+        to: ") acknowledge(core, m.from, log.lastIndex);",
       },
     ],
   },
