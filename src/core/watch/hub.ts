@@ -1,6 +1,7 @@
 /** Serves all watches of a node from its local store, as commands are applied. */
 import type { KvStore, StoreChange } from "../kv/store.ts";
 import type { Clock } from "../../lib/clock.ts";
+import { Pacer } from "../../lib/pacer.ts";
 import { Meter } from "../../lib/sliding-window.ts";
 import { FairShares } from "../../lib/fair-shares.ts";
 import { CatchUp } from "./catch-up.ts";
@@ -69,9 +70,9 @@ export class WatchHub {
   readonly #live: LiveDelivery;
   readonly #catchUp: CatchUp;
   readonly #stopListening: () => void;
+  readonly #pacer = new Pacer();
+  /** When the last round ended. */
   #roundAt = Number.NEGATIVE_INFINITY;
-  /** The time by which earlier pauses exceeded `roundMs`, up to `burstMs`. */
-  #creditMs = 0;
   /** Whether users or roles changed since the watchers' permissions were last checked. */
   #mustCheckPermissions = false;
   #isScheduled = false;
@@ -240,10 +241,9 @@ export class WatchHub {
     this.#isScheduled = false;
     if (this.#mustCheckPermissions) this.#endForbidden();
     if (this.#live.hasWork && this.#roundDueMs() <= 0) {
-      if (!this.#live.isSending) this.#endPause();
       this.#live.step();
       // An unfinished round continues in the next turn.
-      if (!this.#live.isSending) this.#roundAt = this.#deps.clock.now();
+      if (!this.#live.isSending) this.#endRound();
     }
     for (const watcher of this.#unsynced) {
       if (watcher.isFull) this.#unsynced.delete(watcher);
@@ -255,15 +255,15 @@ export class WatchHub {
 
   #roundDueMs(): number {
     if (this.#live.isSending) return 0;
-    const { roundMs, messageMs, roundMsMax } = this.#limits;
+    const { messageMs, roundMsMax } = this.#limits;
     const costMs = Math.min(this.#live.messages * messageMs, roundMsMax);
-    return this.#roundAt + Math.max(roundMs - this.#creditMs, costMs) - this.#deps.clock.now();
+    return Math.max(this.#pacer.dueAt, this.#roundAt + costMs) - this.#deps.clock.now();
   }
 
-  #endPause(): void {
+  #endRound(): void {
     const { roundMs, burstMs } = this.#limits;
-    const pauseMs = this.#deps.clock.now() - this.#roundAt;
-    this.#creditMs = Math.min(this.#creditMs + pauseMs - roundMs, burstMs);
+    this.#roundAt = this.#deps.clock.now();
+    this.#pacer.note(this.#roundAt, { intervalMs: roundMs, burstMs });
   }
 
   /** The tick timer runs only while there are watchers. */

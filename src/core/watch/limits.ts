@@ -41,7 +41,7 @@ export interface WatchLimits {
 export const watchLimits: WatchLimits = {
   // A single load balancer in front of all clients can hold 10,000 of these.
   watchersMax: 11_000,
-  roundMs: 10,
+  roundMs: 2,
   // Several times the cost of sending a message, so that watches use a small share of the CPU.
   messageMs: 0.1,
   roundMsMax: 30,

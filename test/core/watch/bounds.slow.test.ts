@@ -102,7 +102,8 @@ describe("event delivery", () => {
   });
 
   test.for([
-    { watchers: 50, pauseMs: 10, burst: 3 },
+    { watchers: 5, pauseMs: 2, burst: 15 },
+    { watchers: 50, pauseMs: 5, burst: 0 },
     { watchers: 200, pauseMs: 20, burst: 0 },
     { watchers: 1_200, pauseMs: 30, burst: 0 },
   ])(
@@ -126,6 +127,19 @@ describe("event delivery", () => {
       );
     },
   );
+
+  test("at 200 writes a second, a few watchers get each event at once", () => {
+    const fixture = new WatchFixture();
+    const clients = Array.from({ length: 5 }, () => new SizeRecorder());
+    for (const client of clients) fixture.openFor(client, { since: fixture.store.revision });
+    fixture.clock.pass(SETTLE_MS);
+    for (let count = 1; count <= 100; count++) {
+      fixture.put("busy", "v");
+      fixture.clock.pass(1);
+      expect(clients.map((client) => client.count)).toEqual(Array(5).fill(count));
+      fixture.clock.pass(4);
+    }
+  });
 
   test("each short burst after an idle period is sent without pauses", () => {
     const fixture = new WatchFixture();
