@@ -160,6 +160,12 @@ function drawFixed(random: Prng): FixedOptions {
   };
 }
 
+/** A follower asks for each acknowledgement, and for each heartbeat while it has no waiters. */
+function waitersThatComeAndGo(): () => boolean {
+  let calls = 0;
+  return () => calls++ % 20 < 15;
+}
+
 export function raftOptions(options: SimOptions) {
   return {
     heartbeatMs: HEARTBEAT_MS,
@@ -175,7 +181,7 @@ export function raftOptions(options: SimOptions) {
     unappliedBytesMax: 1_000_000,
     // Hedged reads are enabled in a quarter of the runs.
     ...(options.windowMessages === 5 && { readHedgeMs: 5 }),
-    ...(options.windowMessages >= 5 && { readOverlapMs: 2, hasWaiters: () => true }),
+    ...(options.windowMessages >= 5 && { readOverlapMs: 2, hasWaiters: waitersThatComeAndGo() }),
     ...options.raft,
   };
 }

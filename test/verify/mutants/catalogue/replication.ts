@@ -80,7 +80,8 @@ export const replication: readonly Mutation[] = [
       {
         file: follower,
         from: "  if (!log.has(m.prevIndex, m.prevTerm)) {",
-        to: `  if (m.prevIndex === m.commit) log.commitTo(asIndex(Math.min(m.commit, log.lastIndex)));
+        to: `  if (m.prevIndex === m.commit)
+    log.commitTo(asIndex(Math.min(m.commit, log.lastIndex)));
   if (!log.has(m.prevIndex, m.prevTerm)) {`,
       },
     ],
@@ -159,8 +160,8 @@ export const replication: readonly Mutation[] = [
     edits: [
       {
         file: follower,
-        from: "core.sendAfterPersist(leader, { type, matchIndex, ...watched });",
-        to: "core.send(leader, { type, matchIndex, ...watched });",
+        from: "core.sendAfterPersist(leader, { type, matchIndex, ...waiters });",
+        to: "core.send(leader, { type, matchIndex, ...waiters });",
       },
     ],
   },
