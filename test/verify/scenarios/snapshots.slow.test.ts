@@ -10,6 +10,8 @@ const SNAPSHOT_ENTRIES = 10;
 const ROUNDS = 30;
 /** The largest log that a node may keep. */
 const LOG_BYTES_MAX = 2_000;
+/** Simulated time that is enough to write a snapshot. */
+const SNAPSHOT_MS = 1_000;
 
 /** A scenario, with the fault that one node suffers in each round. */
 interface Scenario {
@@ -61,6 +63,8 @@ test.each(RUNS)(
       cluster.one(expected);
       cluster.compact();
       cluster.one(expected);
+      // The log is compacted only when the snapshot that is being written is complete.
+      cluster.until(() => cluster.logBytes() < LOG_BYTES_MAX, SNAPSHOT_MS);
       expect(cluster.logBytes()).toBeLessThan(LOG_BYTES_MAX);
 
       if (fault === "cut") cluster.connect(victim);
