@@ -33,7 +33,7 @@ const AWAITED_WINDOWS = 16;
  * Limits the commit notifications for a follower's waiters. At a higher rate of commits, the next
  * append soon carries the index, and separate messages would reduce the throughput.
  */
-const COMMIT_PACE: Pace = { intervalMs: 2, burstMs: 30 };
+const COMMIT_PACE: Pace = { intervalMs: 4, burstMs: 8 };
 
 /**
  * Invariants: `ackedIndex <= matchIndex < nextIndex`; `inflight` is empty except in `replicate`.

@@ -68,15 +68,15 @@ test("at 200 writes a second, waiters get each commit at once", () => {
   expect(countImmediateCommits(5)).toBe(50);
 });
 
-test("at 1,000 writes a second, the appends carry the commits for waiters", () => {
-  expect(countImmediateCommits(1)).toBe(0);
+test("while one client writes back to back, the appends carry the commits for waiters", () => {
+  expect(countImmediateCommits(3)).toBe(0);
 });
 
 test("the last commit of a sustained load is sent after a short delay", () => {
   const leader = new TestLeader("n1,n2");
   for (let count = 0; count < 50; count++) commitOne(leader, true);
-  expect(leader.drain().tickAt).toBe(leader.now + 2);
-  expect(commitsIn(leader.tick(2))).toEqual([51]);
+  expect(leader.drain().tickAt).toBe(leader.now + 4);
+  expect(commitsIn(leader.tick(4))).toEqual([51]);
 });
 
 test.each([
