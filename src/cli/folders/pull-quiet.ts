@@ -56,7 +56,7 @@ export class QuietWait {
     else if (performance.now() - startedAt > SLOW_READ_MS) this.noteChange();
   }
 
-  /** The next wait starts anew. */
+  /** Cancels both timers and resets the state, so the next `wait` has the full time limit. */
   end(): void {
     this.noteChange();
     clearTimeout(this.#limitTimer);
