@@ -5,7 +5,7 @@ import type { Send, Step, StepResult, Target } from "../client/undo.ts";
 import { quotaProblem } from "../client/undo-quotas.ts";
 import { oneLine } from "../lib/text.ts";
 import { CommandError, EXIT } from "./exit.ts";
-import { historyAt } from "./history.ts";
+import { historyAt } from "./history/revision-times.ts";
 import { isConfirmed } from "./input.ts";
 import { displayValue, Output, type Result, valueToJson } from "./output.ts";
 import type { Session } from "./session.ts";

@@ -41,7 +41,7 @@ import type { WalOptions } from "../core/storage/wal.ts";
 import { openAuditLog } from "./audit-log.ts";
 import type { Context } from "./context.ts";
 import { beginRecovery, endRecovery, reportOpenedData } from "./damage.ts";
-import { openPeerRegistry, recordMembership } from "./member-records.ts";
+import { openPeerRegistry, recordMembership } from "./members/member-records.ts";
 import { trackDrawnId } from "./members/cluster-id.ts";
 import type { NodeComponents } from "./components.ts";
 import { createPeerTransport, type PeerEvents } from "./peer-transport.ts";

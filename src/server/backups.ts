@@ -5,7 +5,7 @@ import type { BackupSource } from "../backup/writing/archiver-deps.ts";
 import type { BackupTarget } from "../backup/targets/target.ts";
 import { nodeClock } from "../lib/clock.nodejs.ts";
 import { asCallError } from "../service/cluster/leader-calls.ts";
-import type { NodeReport } from "../net/peer/report-codec.ts";
+import type { NodeReport } from "../net/peer/wire/report-codec.ts";
 import { nextSlice } from "../net/request/slices.ts";
 import type { Context } from "./context.ts";
 import type { NodeId } from "../core/raft/types.ts";

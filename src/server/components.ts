@@ -7,7 +7,7 @@ import type { PeerRegistry } from "../core/driver/identity.ts";
 import type { OpenNode } from "../core/driver/open-node.ts";
 import type { KvService } from "../service/kv-service.ts";
 import type { NodeDisk } from "../core/storage/disk.nodejs.ts";
-import type { HttpTransport } from "../net/peer/http-transport.ts";
+import type { HttpTransport } from "../net/peer/sending/http-transport.ts";
 
 export interface NodeComponents {
   readonly disk: NodeDisk;

@@ -18,7 +18,7 @@ import type { Log } from "./process/log.ts";
 import type { RequestLayer } from "../net/request/scope.ts";
 import type { SignedTokens } from "../service/auth/credentials.ts";
 import { openSecurity, type Security } from "./tls/security.ts";
-import { PEER_CONNECTIONS_MAX } from "../net/peer/peer-server.ts";
+import { PEER_CONNECTIONS_MAX } from "../net/peer/serving/peer-server.ts";
 import { loopbackListenerWarning } from "./members/reachability.ts";
 import { Monitoring } from "./monitoring/monitoring.ts";
 import { createRequestLayer } from "./requests.ts";

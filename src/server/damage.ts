@@ -4,7 +4,7 @@ import type { NodeIdentity } from "../core/driver/identity.ts";
 import { isRecovering } from "../core/raft/recovering.ts";
 import { hasLostData, type RaftStatus } from "../core/raft/status.ts";
 import { StorageError } from "../core/storage/storage-error.ts";
-import type { RefusalCode } from "../net/peer/identity.ts";
+import type { RefusalCode } from "../net/peer/wire/identity.ts";
 import { adviceFor } from "./bootstrap/diagnosis/advice.ts";
 import { decide } from "./bootstrap/diagnosis/decision.ts";
 import type { NodeComponents } from "./components.ts";

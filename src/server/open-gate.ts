@@ -13,7 +13,7 @@ import { asServiceError, ServiceError } from "../net/request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
 import type { NodeComponents } from "./components.ts";
-import { canReachQuorum } from "./quorum-probe.ts";
+import { canReachQuorum } from "./members/quorum-probe.ts";
 
 interface Options {
   readonly config: Pick<Config, "electionMs" | "rootPassword">;

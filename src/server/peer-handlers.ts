@@ -9,9 +9,9 @@ import {
 import type { PeerVerifier } from "../service/cluster/peer-verifier.ts";
 import type { SelfReport } from "../service/cluster/self-report.ts";
 import { memberOf } from "../core/raft/membership.ts";
-import type { CallRefused, IdentityClaim } from "../net/peer/call-schemas.ts";
-import type { Sender } from "../net/peer/identity.ts";
-import type { PeerHandlers } from "../net/peer/peer-calls.ts";
+import type { CallRefused, IdentityClaim } from "../net/peer/wire/call-schemas.ts";
+import type { Sender } from "../net/peer/wire/identity.ts";
+import type { PeerHandlers } from "../net/peer/wire/peer-calls.ts";
 import type { Config } from "./config/config.ts";
 import { originReply } from "./members/origin.ts";
 import type { NodeComponents } from "./components.ts";

@@ -6,9 +6,13 @@ import { PeerVerifier } from "../service/cluster/peer-verifier.ts";
 import { provesRollback } from "../service/cluster/rollback-detection.ts";
 import { FORMAT } from "../core/kv/format.ts";
 import { memberOf } from "../core/raft/membership.ts";
-import type { IdentityClaim } from "../net/peer/call-schemas.ts";
-import type { Admission, Sender } from "../net/peer/identity.ts";
-import { createPeerServer, type PeerServer, peerServerLimits } from "../net/peer/peer-server.ts";
+import type { IdentityClaim } from "../net/peer/wire/call-schemas.ts";
+import type { Admission, Sender } from "../net/peer/wire/identity.ts";
+import {
+  createPeerServer,
+  type PeerServer,
+  peerServerLimits,
+} from "../net/peer/serving/peer-server.ts";
 import type { NodeComponents } from "./components.ts";
 import { confirmPeerIdentity } from "./peer-transport.ts";
 import type { Config } from "./config/config.ts";

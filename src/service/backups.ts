@@ -8,7 +8,7 @@ import type { RaftNode } from "../core/driver/node.ts";
 import type { SavedSnapshot } from "../core/driver/snapshots.ts";
 import type { SnapshotMeta } from "../core/raft/types.ts";
 import type { Permissions } from "./auth/permissions.ts";
-import type { UploadClaim } from "../net/peer/report-codec.ts";
+import type { UploadClaim } from "../net/peer/wire/report-codec.ts";
 import type { Call, ReadCall } from "../net/request/call.ts";
 import type { Clock } from "../lib/clock.ts";
 import { ServiceError } from "../net/request/errors.ts";

@@ -11,7 +11,7 @@ import type { LeaseId } from "../core/kv/mvcc/version.ts";
 import type { RaftNode } from "../core/driver/node.ts";
 import type { RaftStatus } from "../core/raft/status.ts";
 import type { ClusterTime, NodeId, Term } from "../core/raft/types.ts";
-import type { PeerCalls } from "../net/peer/peer-calls.ts";
+import type { PeerCalls } from "../net/peer/wire/peer-calls.ts";
 import { type Watch, WatchHub, type WatchOptions, type WatchRefusal } from "../core/watch/hub.ts";
 import { Authenticator, type SignedTokens } from "./auth/credentials.ts";
 import { Permissions } from "./auth/permissions.ts";

@@ -10,7 +10,7 @@ import type { NodeId, Term } from "../core/raft/types.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { Jobs } from "../lib/jobs.nodejs.ts";
 import { ServiceError } from "../net/request/errors.ts";
-import type { Capability } from "../net/peer/capabilities.ts";
+import type { Capability } from "../net/peer/wire/capabilities.ts";
 import type { LeaderWatch } from "./cluster/leader-watch.ts";
 import type { Writer } from "./writes.ts";
 

@@ -16,9 +16,9 @@ import type { RaftNode } from "../core/driver/node.ts";
 import { membersOf } from "../core/raft/membership.ts";
 import type { NodeId } from "../core/raft/types.ts";
 import type { Call } from "../net/request/call.ts";
-import type { TrafficRow } from "../net/peer/call-schemas.ts";
-import type { PeerCalls } from "../net/peer/peer-calls.ts";
-import { PeerCallError } from "../net/peer/peer-link.ts";
+import type { TrafficRow } from "../net/peer/wire/call-schemas.ts";
+import type { PeerCalls } from "../net/peer/wire/peer-calls.ts";
+import { PeerCallError } from "../net/peer/sending/peer-link.ts";
 import type { Permissions } from "./auth/permissions.ts";
 
 export interface TopDeps {

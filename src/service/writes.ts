@@ -21,7 +21,7 @@ import type { Outcome } from "../core/driver/waiters.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { Timeouts } from "../lib/timeouts.ts";
 import type { NodeId } from "../core/raft/types.ts";
-import { PeerCallError } from "../net/peer/peer-link.ts";
+import { PeerCallError } from "../net/peer/sending/peer-link.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import type { ReadBarrier } from "./cluster/read-barrier.ts";
 import type { ForwardResult, LeaderCalls } from "./cluster/leader-calls.ts";

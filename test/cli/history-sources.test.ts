@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { backupHistory } from "../../src/cli/history-from-backup.ts";
+import { backupHistory } from "../../src/cli/history/from-backup.ts";
 import { encodeCommand } from "../../src/core/kv/commands/command.ts";
 import { KvStore } from "../../src/core/kv/store.ts";
 import { configurationOf } from "../../src/core/raft/membership.ts";

@@ -3,7 +3,7 @@ import { Buffer } from "node:buffer";
 import { Readable } from "node:stream";
 import { expect, onTestFinished, test } from "vitest";
 import { readJsonLines } from "../../src/cli/dumps/json-lines.ts";
-import { importKeys } from "../../src/cli/import-keys.ts";
+import { importKeys } from "../../src/cli/dumps/import-keys.ts";
 import { Output } from "../../src/cli/output.ts";
 import { Caller } from "../../src/client/caller.ts";
 import { clusterAndClient, urlsOf } from "../client/fixtures.ts";

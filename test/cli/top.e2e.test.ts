@@ -1,7 +1,7 @@
 /** `quorate top`: the cluster at a terminal, and as JSON. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { Output } from "../../src/cli/output.ts";
-import { type Overview, printOverview } from "../../src/cli/top-screen.ts";
+import { type Overview, printOverview } from "../../src/cli/top/screen.ts";
 import { Cluster } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
 import { printed, quorate, CliProcess } from "./run.ts";

@@ -11,7 +11,7 @@ import { ServiceError } from "../../src/net/request/errors.ts";
 import { publicClusterId } from "../../src/server/members/cluster-id.ts";
 import { openGate } from "../../src/server/open-gate.ts";
 import { Gate } from "../../src/service/gate.ts";
-import { PeerCallError } from "../../src/net/peer/peer-link.ts";
+import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
 import { eventually } from "../support/until.ts";
 
 const ELECTION_MS = 50;

@@ -31,8 +31,8 @@ import { LeaderWatch } from "../../src/service/cluster/leader-watch.ts";
 import type { ReadCall } from "../../src/net/request/call.ts";
 import { type NodeDisk, openNodeDisk } from "../../src/core/storage/disk.nodejs.ts";
 import type { StorageError } from "../../src/core/storage/storage-error.ts";
-import type { ForwardReply, MembershipRequest } from "../../src/net/peer/call-schemas.ts";
-import { PeerCallError } from "../../src/net/peer/peer-link.ts";
+import type { ForwardReply, MembershipRequest } from "../../src/net/peer/wire/call-schemas.ts";
+import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
 import { eventually } from "../support/until.ts";
 import { Jobs } from "../../src/lib/jobs.nodejs.ts";
 

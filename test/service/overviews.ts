@@ -3,7 +3,7 @@ import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import type { NodeId } from "../../src/core/raft/types.ts";
 import { OverviewCollector } from "../../src/service/cluster/overview.ts";
 import { SelfReport, type ProcessStatus } from "../../src/service/cluster/self-report.ts";
-import { PeerCallError } from "../../src/net/peer/peer-link.ts";
+import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
 import type { LabNode } from "./lab.ts";
 
 const PROCESS_STATUS: Omit<ProcessStatus, "clientUrl"> = {

@@ -7,7 +7,7 @@ import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import { configurationOf } from "../../src/core/raft/membership.ts";
 import { asIndex, type NodeId } from "../../src/core/raft/types.ts";
 import { Propagation, SHORT_PROPAGATION_MS } from "../../src/service/auth/propagation.ts";
-import { PeerCallError } from "../../src/net/peer/peer-link.ts";
+import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
 
 const CATCH_UP_MS = 7_000;
 const [n1, n2] = ["n1", "n2"] as [NodeId, NodeId];

@@ -7,7 +7,7 @@ import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import type { Call, ReadCall } from "../../src/net/request/call.ts";
 import type { KvService } from "../../src/service/kv-service.ts";
 import type { NodeId } from "../../src/core/raft/types.ts";
-import { PeerCallError } from "../../src/net/peer/peer-link.ts";
+import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
 import { openRequest, testLayer } from "../net/request/layer.ts";
 import { eventually } from "../support/until.ts";
 import { failure, keyFor, Lab, type LabNode, linearizable, putOf, stale, within } from "./lab.ts";

@@ -6,7 +6,7 @@ import type { GatewayKey, KeysPage } from "../etcd-gateway.ts";
 import { CommandError, EXIT_CODES, interruptible } from "../exit.ts";
 import { noLeaderError } from "../no-leader.ts";
 import { outputOption } from "../global-options.ts";
-import { historyAt } from "../history.ts";
+import { historyAt } from "../history/revision-times.ts";
 import { truncate, type ListItem, Output, valueToJson } from "../output.ts";
 import { writeStandardOutput } from "../output-file.ts";
 import { Progress } from "../progress.ts";

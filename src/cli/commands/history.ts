@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { integerParser, readName } from "../argument-parsers.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { diffOption, identityOption } from "../global-options.ts";
-import type { HistoryQuery } from "../history-sources.ts";
+import type { HistoryQuery } from "../history/sources.ts";
 import { checkArguments } from "../input.ts";
 import { runOffline } from "../offline-command.ts";
 import { type CommonOptions, withExamples, withSession } from "../session.ts";
@@ -46,8 +46,8 @@ export function addHistoryCommand(program: Command): void {
     const options = { ...flags, key };
     const query = { ...options, prev: flags.prev === true || flags.diff === true };
     // Imported here, as the other commands start faster without them.
-    const { clusterHistory } = await import("../history-sources.ts");
-    const { printHistory } = await import("../history-output.ts");
+    const { clusterHistory } = await import("../history/sources.ts");
+    const { printHistory } = await import("../history/output.ts");
     const { from, identity } = flags;
     if (from === undefined) {
       return withSession(flags, "read", async (session) => {
@@ -56,7 +56,7 @@ export function addHistoryCommand(program: Command): void {
     }
     return runOffline(flags, async (output) => {
       checkArguments();
-      const { backupHistory } = await import("../history-from-backup.ts");
+      const { backupHistory } = await import("../history/from-backup.ts");
       await printHistory(await backupHistory(from, identity, query), output, options);
     });
   });

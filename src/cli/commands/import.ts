@@ -6,8 +6,8 @@ import type { DumpReader } from "../dumps/dump-entry.ts";
 import { readJsonLines } from "../dumps/json-lines.ts";
 import { readRedisDump } from "../dumps/redis.ts";
 import { interruptible } from "../exit.ts";
-import { addEtcdImport } from "../import-etcd.ts";
-import { importKeys } from "../import-keys.ts";
+import { addEtcdImport } from "../etcd-import/command.ts";
+import { importKeys } from "../dumps/import-keys.ts";
 import { isStandardInput } from "../input.ts";
 import { type CommonOptions, withCommonOptions, withSession } from "../session.ts";
 

@@ -2,7 +2,7 @@
 import { type Command, Option } from "commander";
 import { EXIT } from "../exit.ts";
 import { identityOption, outputOption } from "../global-options.ts";
-import { printEtcdSnapshotReport } from "../inspect-etcd-output.ts";
+import { printEtcdSnapshotReport } from "../inspect/etcd-output.ts";
 import type { OutputFlags } from "../output.ts";
 import { integerParser } from "../argument-parsers.ts";
 import { runOffline } from "../offline-command.ts";
@@ -52,7 +52,7 @@ export function addInspectCommand(program: Command): void {
     .action((path: string, { from, to, identity, ...flags }: Flags) => {
       return runOffline(flags, async (output) => {
         // Imported here, as the other commands start faster without them.
-        const { isLocation, printLocation } = await import("../inspect-location.ts");
+        const { isLocation, printLocation } = await import("../inspect/location.ts");
         if (isLocation(path)) {
           if (await printLocation(path, identity, output)) process.exitCode = EXIT.no;
           return;
@@ -64,10 +64,10 @@ export function addInspectCommand(program: Command): void {
           if (report.problem !== null) process.exitCode = EXIT.no;
           return;
         }
-        const { inspectBackup, isBackupFile } = await import("../inspect-backup.ts");
+        const { inspectBackup, isBackupFile } = await import("../inspect/backup.ts");
         if (isBackupFile(path)) return inspectBackup(path, identity, output);
         const { inspect } = await import("../../server/bootstrap/inspect.ts");
-        const { printDirectoryReport: show } = await import("../inspect-output.ts");
+        const { printDirectoryReport: show } = await import("../inspect/directory-output.ts");
         const found = inspect(path);
         const last = to ?? (from === undefined ? found.lastIndex : Infinity);
         await show(found, { from: from ?? last - ENTRIES + 1, to: last }, output);

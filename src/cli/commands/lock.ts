@@ -6,7 +6,7 @@ import type { Lock } from "../../client/index.ts";
 import { stripOwnerSuffix } from "../../client/locks.ts";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { UNIT_MS } from "../../lib/parse.ts";
-import { runProgram, splitAtDashes } from "../run-program.ts";
+import { runProgram, splitAtDashes } from "../child/run-program.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { durationParser, readName, readTtl, formatExactDuration } from "../argument-parsers.ts";
 import {

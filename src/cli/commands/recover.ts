@@ -51,7 +51,7 @@ function recoverAndPrint(config: Config, { beforeEntry, ...flags }: Flags): Prom
   return runOffline(flags, async (output) => {
     // Imported here, as the other commands start faster without it.
     const { recover } = await import("../../server/offline/recover.ts");
-    const { printEntries } = await import("../inspect-output.ts");
+    const { printEntries } = await import("../inspect/directory-output.ts");
     const onLoss = async (loss: Loss): Promise<void> => {
       warn(lossMessage(loss));
       await printEntries(loss.entries, new Output(process.stderr, flags.output));

@@ -8,8 +8,8 @@ import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { interruptible } from "../exit.ts";
 import { Output } from "../output.ts";
 import { sessionAction, type Session, withCommonOptions } from "../session.ts";
-import { type Overview, printOverview } from "../top-screen.ts";
-import { printTraffic } from "../top-traffic.ts";
+import { type Overview, printOverview } from "../top/screen.ts";
+import { printTraffic } from "../top/traffic.ts";
 import { oneLine } from "../../lib/text.ts";
 
 const REDRAW_MS = 1_000;

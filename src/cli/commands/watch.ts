@@ -2,7 +2,7 @@
 import { Argument, type Command, Option } from "commander";
 import type { WatchEvent, WatchEventKind, WatchOptions } from "../../client/index.ts";
 import { type Change, formatChange } from "../change-output.ts";
-import { runProgram, splitAtDashes } from "../run-program.ts";
+import { runProgram, splitAtDashes } from "../child/run-program.ts";
 import { type Output, decodeUtf8 } from "../output.ts";
 import { CommandError, EXIT, EXIT_CODES, interruptible } from "../exit.ts";
 import { readEventKinds, readName, integerParser } from "../argument-parsers.ts";

@@ -5,7 +5,7 @@ import { atOption } from "../at-option.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { diffOption } from "../global-options.ts";
 import { requireTerminal } from "../input.ts";
-import { splitAtDashes } from "../run-program.ts";
+import { splitAtDashes } from "../child/run-program.ts";
 import { type CommonOptions, withCommonOptions, withSession } from "../session.ts";
 import { undoCommand } from "../undo/command-line.ts";
 import type { PullFlags } from "./pull.ts";

@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import { keysAt, mayBeLockKey } from "../../client/undo.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
-import { historyAt } from "../history.ts";
+import { historyAt } from "../history/revision-times.ts";
 import { Output } from "../output.ts";
 import { Progress } from "../progress.ts";
 import type { Session } from "../session.ts";

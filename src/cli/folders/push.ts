@@ -12,7 +12,7 @@ import {
 } from "../../client/undo.ts";
 import { TXN_LENGTH_MAX } from "../../core/kv/commands/operation.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
-import { historyAt } from "../history.ts";
+import { historyAt } from "../history/revision-times.ts";
 import { Output } from "../output.ts";
 import { Progress } from "../progress.ts";
 import type { Session } from "../session.ts";

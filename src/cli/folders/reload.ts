@@ -1,7 +1,7 @@
 /** The program of a pull, and the file that says that it has yet to succeed. */
 import { rm, writeFile } from "node:fs/promises";
 import { EXIT } from "../exit.ts";
-import { runProgram } from "../run-program.ts";
+import { runProgram } from "../child/run-program.ts";
 import type { Session } from "../session.ts";
 import { type Folder, syncFolder } from "./folder.ts";
 

@@ -11,7 +11,7 @@ import {
   type Target,
 } from "../../client/undo.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
-import { historyAt } from "../history.ts";
+import { historyAt } from "../history/revision-times.ts";
 import { nodeBefore } from "../older-node.ts";
 import { Output } from "../output.ts";
 import { Progress } from "../progress.ts";

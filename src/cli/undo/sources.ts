@@ -9,7 +9,7 @@ import type { KeyValue, LeaseId } from "../../core/kv/mvcc/version.ts";
 import { byteString } from "../../lib/bytes.ts";
 import { formatTime } from "../../lib/time.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { historyAt } from "../history.ts";
+import { historyAt } from "../history/revision-times.ts";
 import type { Session } from "../session.ts";
 import { formatLocalTime, type PointInTime, withLocalTimes } from "../times.ts";
 

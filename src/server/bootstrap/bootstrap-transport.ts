@@ -6,8 +6,8 @@ import {
   HttpTransport,
   transportLimits,
   type TransportOptions,
-} from "../../net/peer/http-transport.ts";
-import type { Identity } from "../../net/peer/identity.ts";
+} from "../../net/peer/sending/http-transport.ts";
+import type { Identity } from "../../net/peer/wire/identity.ts";
 
 export interface BootstrapTransportOptions {
   readonly config: Pick<Config, "peerUrl" | "heartbeatMs" | "electionMs">;

@@ -11,7 +11,7 @@
  */
 import { majority } from "../../core/raft/quorum.ts";
 import type { NodeId } from "../../core/raft/types.ts";
-import type { OriginReply } from "../../net/peer/call-schemas.ts";
+import type { OriginReply } from "../../net/peer/wire/call-schemas.ts";
 
 export interface FoundingInput {
   readonly id: NodeId;

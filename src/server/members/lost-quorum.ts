@@ -3,7 +3,7 @@ import { nodeClock } from "../../lib/clock.nodejs.ts";
 import type { Gate } from "../../service/gate.ts";
 import type { NodeComponents } from "../components.ts";
 import { formatAddress } from "../config/values.ts";
-import { missingForQuorum } from "../quorum-probe.ts";
+import { missingForQuorum } from "./quorum-probe.ts";
 import type { WatchMembersOptions } from "./reachability.ts";
 
 const CHECK_INTERVAL_MS = 1_000;

@@ -2,8 +2,8 @@
 import { isRecovering } from "../../core/raft/recovering.ts";
 import { peerUrlsOf } from "../../core/raft/change.ts";
 import type { NodeId } from "../../core/raft/types.ts";
-import type { OriginReply } from "../../net/peer/call-schemas.ts";
-import type { Sender } from "../../net/peer/identity.ts";
+import type { OriginReply } from "../../net/peer/wire/call-schemas.ts";
+import type { Sender } from "../../net/peer/wire/identity.ts";
 import { clusterIdOf, saltWithClusterToken } from "../bootstrap/cluster-ids.ts";
 import type { NodeComponents } from "../components.ts";
 import type { Config } from "../config/config.ts";

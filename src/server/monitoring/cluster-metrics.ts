@@ -2,7 +2,7 @@
 import { NO_QUOTA } from "../../core/kv/state.ts";
 import { counter, gauge, histogram, type MetricTable, type Sample } from "../metrics/registry.ts";
 import type { FollowerStatus } from "../../core/raft/status.ts";
-import type { PeerStats } from "../../net/peer/http-transport.ts";
+import type { PeerStats } from "../../net/peer/sending/http-transport.ts";
 import type { NodeComponents } from "../components.ts";
 
 /** As in etcd. */

@@ -4,7 +4,7 @@ import type { CurrentConfiguration } from "../../core/driver/node.ts";
 import type { SnapshotEvent } from "../../core/driver/snapshots.ts";
 import type { RaftStatus } from "../../core/raft/status.ts";
 import type { Configuration, NodeId } from "../../core/raft/types.ts";
-import type { NodeEvent } from "../../net/peer/report-codec.ts";
+import type { NodeEvent } from "../../net/peer/wire/report-codec.ts";
 
 const EVENTS_MAX = 50;
 

@@ -9,8 +9,8 @@ import type { Timeouts } from "../../lib/timeouts.ts";
 import type { RaftNode } from "../../core/driver/node.ts";
 import { membersOf } from "../../core/raft/membership.ts";
 import type { NodeId } from "../../core/raft/types.ts";
-import type { PeerCalls } from "../../net/peer/peer-calls.ts";
-import { PeerCallError } from "../../net/peer/peer-link.ts";
+import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
+import { PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import { asCallError } from "../cluster/leader-calls.ts";
 import type { LeaderWatch } from "../cluster/leader-watch.ts";
 

@@ -5,7 +5,7 @@ import type { RaftNode } from "../../core/driver/node.ts";
 import { memberOf } from "../../core/raft/membership.ts";
 import { wasRemoved } from "../../core/raft/reconfigure.ts";
 import { asIndex } from "../../core/raft/types.ts";
-import type { Admission, Sender } from "../../net/peer/identity.ts";
+import type { Admission, Sender } from "../../net/peer/wire/identity.ts";
 
 export interface AdmissionDeps {
   readonly node: Pick<RaftNode<unknown>, "currentMembers" | "committedMembers">;

@@ -1,6 +1,6 @@
 /** The message that a node logs when a node of another cluster treats it as a member. */
 import type { RaftStatus } from "../../core/raft/status.ts";
-import type { ClusterMismatch } from "../../net/peer/identity.ts";
+import type { ClusterMismatch } from "../../net/peer/wire/identity.ts";
 
 /**
  * Either cluster may hold the only copy of acknowledged writes, and neither can detect which. So

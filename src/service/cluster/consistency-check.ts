@@ -16,7 +16,7 @@ import type {
   DigestReply,
   Capacity,
   MajorityDigests,
-} from "../../net/peer/call-schemas.ts";
+} from "../../net/peer/wire/call-schemas.ts";
 import { ServiceError } from "../../net/request/errors.ts";
 import { callWithTimeout } from "../../net/request/call.ts";
 import { inSlices, waitForFirstSlice } from "../../net/request/slices.ts";

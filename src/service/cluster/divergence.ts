@@ -11,15 +11,15 @@ import type { RaftNode } from "../../core/driver/node.ts";
 import { membersOf } from "../../core/raft/membership.ts";
 import { tally } from "../../core/raft/quorum.ts";
 import type { Configuration, NodeId, Term } from "../../core/raft/types.ts";
-import type { PeerCalls } from "../../net/peer/peer-calls.ts";
+import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
 import type {
   DigestRequest,
   DigestReply,
   Digests,
   MajorityDigests,
-} from "../../net/peer/call-schemas.ts";
-import { PeerCallError } from "../../net/peer/peer-link.ts";
-import { QUARANTINED } from "../../net/peer/report-codec.ts";
+} from "../../net/peer/wire/call-schemas.ts";
+import { PeerCallError } from "../../net/peer/sending/peer-link.ts";
+import { QUARANTINED } from "../../net/peer/wire/report-codec.ts";
 import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import { type ConsistencyCheck, digestsDiffer } from "./consistency-check.ts";

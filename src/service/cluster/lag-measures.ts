@@ -8,7 +8,7 @@ import type { RaftStatus } from "../../core/raft/status.ts";
 import type { Index, NodeId } from "../../core/raft/types.ts";
 import type { Scheduler } from "../../lib/scheduler.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
-import type { PeerCalls } from "../../net/peer/peer-calls.ts";
+import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
 import { asCallError } from "./leader-calls.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 

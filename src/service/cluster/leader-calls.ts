@@ -7,9 +7,9 @@ import type { ForwardedReads } from "../../core/driver/forwarded-reads.ts";
 import type { ReadProof } from "../../core/driver/read-batches.ts";
 import type { ProposalRefusal } from "../../core/raft/message.ts";
 import type { Index, NodeId, Position } from "../../core/raft/types.ts";
-import type { PeerCalls } from "../../net/peer/peer-calls.ts";
-import { PeerCallError } from "../../net/peer/peer-link.ts";
-import { FORWARD_COUNT_MAX } from "../../net/peer/protocol.ts";
+import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
+import { PeerCallError } from "../../net/peer/sending/peer-link.ts";
+import { FORWARD_COUNT_MAX } from "../../net/peer/wire/protocol.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 
 export interface LeaderCallsDeps {

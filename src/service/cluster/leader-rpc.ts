@@ -12,7 +12,7 @@ import type {
   ReadIndexReply,
   MembershipRequest,
   MemberReply,
-} from "../../net/peer/call-schemas.ts";
+} from "../../net/peer/wire/call-schemas.ts";
 
 export type LeaderNode = Pick<
   RaftNode<unknown>,

@@ -6,8 +6,8 @@
  */
 import type { Guard } from "../../lib/guard.ts";
 import type { NodeId } from "../../core/raft/types.ts";
-import type { IdentityClaim } from "../../net/peer/call-schemas.ts";
-import type { Sender } from "../../net/peer/identity.ts";
+import type { IdentityClaim } from "../../net/peer/wire/call-schemas.ts";
+import type { Sender } from "../../net/peer/wire/identity.ts";
 
 export interface PeerVerifierDeps {
   readonly guard: Pick<Guard, "reporter">;

@@ -1,7 +1,7 @@
 /** In-memory state about the other nodes: their addresses, and the time of their last request. */
 import { isPeerUrl } from "../../lib/url.nodejs.ts";
 import type { Configuration, NodeId } from "../../core/raft/types.ts";
-import type { Sender } from "../../net/peer/identity.ts";
+import type { Sender } from "../../net/peer/wire/identity.ts";
 
 /** The limit on stored addresses of nodes that are not known as members. */
 const NON_MEMBERS_MAX = 16;

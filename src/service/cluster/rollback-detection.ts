@@ -7,7 +7,7 @@ import { isOlderCopy } from "../../core/driver/identity.ts";
 import { isRecovering } from "../../core/raft/recovering.ts";
 import type { CurrentConfiguration } from "../../core/driver/node.ts";
 import { isJoint, memberOf } from "../../core/raft/membership.ts";
-import type { Identity, Sender } from "../../net/peer/identity.ts";
+import type { Identity, Sender } from "../../net/peer/wire/identity.ts";
 
 /** The reason for the quarantine. */
 export const ROLLBACK_REASON = "the data directory was put back to an older copy";

@@ -7,7 +7,7 @@ import {
   type NodeReport,
   QUARANTINED,
   type UploadClaim,
-} from "../../net/peer/report-codec.ts";
+} from "../../net/peer/wire/report-codec.ts";
 import type { ConsistencyCheck } from "./consistency-check.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 import type { ClientRequestStats } from "./client-request-stats.ts";

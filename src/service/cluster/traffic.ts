@@ -5,7 +5,7 @@ import { isInternal } from "../../core/kv/commands/traits.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { copyOfString } from "../../lib/bytes.ts";
 import type { Call } from "../../net/request/call.ts";
-import { TRAFFIC_ROWS_MAX, type TrafficRow } from "../../net/peer/call-schemas.ts";
+import { TRAFFIC_ROWS_MAX, type TrafficRow } from "../../net/peer/wire/call-schemas.ts";
 
 export type TrafficGroup = "prefix" | "client";
 type Counts = { -readonly [Name in Exclude<keyof TrafficRow, "name">]: number };

@@ -5,7 +5,7 @@ import { configurationOf, encodeConfiguration } from "../../../src/core/raft/mem
 import type { MessageBody, Message } from "../../../src/core/raft/message.ts";
 import { encodeRecoveryRequest } from "../../../src/core/raft/entry.ts";
 import type { ClusterTime, Index, NodeId, Term } from "../../../src/core/raft/types.ts";
-import { decodeMessages, type Envelope, encodeMessages } from "../../../src/net/peer/codec.ts";
+import { decodeMessages, type Envelope, encodeMessages } from "../../../src/net/peer/wire/codec.ts";
 
 const ABSURD = [2 ** 31, 2 ** 32 + 9, 2 ** 41, 2 ** 52, Number.MAX_SAFE_INTEGER];
 

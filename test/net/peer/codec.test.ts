@@ -6,9 +6,12 @@ import { MalformedError } from "../../../src/lib/bytes.ts";
 import { configurationOf } from "../../../src/core/raft/membership.ts";
 import type { Message } from "../../../src/core/raft/message.ts";
 import type { ClusterTime, Index, Term } from "../../../src/core/raft/types.ts";
-import { decodeMessages, encodeMessages, messageBytes } from "../../../src/net/peer/codec.ts";
-import { type Packable, encodeWithChecksum } from "../../../src/net/peer/msgpack.ts";
-import { MESSAGES_BODY_BYTES_MAX, MESSAGES_COUNT_MAX } from "../../../src/net/peer/protocol.ts";
+import { decodeMessages, encodeMessages, messageBytes } from "../../../src/net/peer/wire/codec.ts";
+import { type Packable, encodeWithChecksum } from "../../../src/net/peer/wire/msgpack.ts";
+import {
+  MESSAGES_BODY_BYTES_MAX,
+  MESSAGES_COUNT_MAX,
+} from "../../../src/net/peer/wire/protocol.ts";
 import { appendOf, byType, entryAt, message, n1, n2, withValidChecksum } from "./arbitrary.ts";
 
 const envelope = { from: n1, to: n2 };

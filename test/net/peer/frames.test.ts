@@ -3,8 +3,13 @@ import { PassThrough } from "node:stream";
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { MalformedError } from "../../../src/lib/bytes.ts";
-import { type Frame, FrameReader, nextFrameId, writeFrame } from "../../../src/net/peer/frames.ts";
-import { MESSAGES_BODY_BYTES_MAX } from "../../../src/net/peer/protocol.ts";
+import {
+  type Frame,
+  FrameReader,
+  nextFrameId,
+  writeFrame,
+} from "../../../src/net/peer/wire/frames.ts";
+import { MESSAGES_BODY_BYTES_MAX } from "../../../src/net/peer/wire/protocol.ts";
 
 const frames = fc.array(
   fc.record({

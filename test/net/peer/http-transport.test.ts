@@ -6,7 +6,7 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import type { Transport } from "../../../src/core/driver/interfaces.ts";
 import type { Message } from "../../../src/core/raft/message.ts";
 import type { Index, NodeId, Term } from "../../../src/core/raft/types.ts";
-import { transportLimits } from "../../../src/net/peer/http-transport.ts";
+import { transportLimits } from "../../../src/net/peer/sending/http-transport.ts";
 import { isPeerUrl } from "../../../src/lib/url.nodejs.ts";
 import { appendOf, heartbeatOf, n2, n3 } from "./arbitrary.ts";
 import { until } from "../../support/until.ts";

@@ -5,8 +5,8 @@ import { initialConfiguration, MEMBERS_MAX } from "../../../src/core/raft/member
 import { truncatedProfile } from "../../../src/core/raft/profile.ts";
 import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../../src/core/raft/types.ts";
 import { snapshotBytes, SnapshotScanner } from "../../../src/core/storage/snapshot-format.ts";
-import { PEER_CALLS } from "../../../src/net/peer/peer-calls.ts";
-import { REPLY_BODY_BYTES_MAX } from "../../../src/net/peer/protocol.ts";
+import { PEER_CALLS } from "../../../src/net/peer/wire/peer-calls.ts";
+import { REPLY_BODY_BYTES_MAX } from "../../../src/net/peer/wire/protocol.ts";
 import { REPORT } from "./report-example.ts";
 
 const members = Array.from({ length: MEMBERS_MAX }, (_, at) => ({

@@ -3,7 +3,7 @@ import type { ChangeProblem } from "../../../src/core/raft/change.ts";
 import type { ChangeRefusal } from "../../../src/core/raft/reconfigure.ts";
 import type { TransferRefusal } from "../../../src/core/raft/transfer.ts";
 import type { Index, NodeId, Term } from "../../../src/core/raft/types.ts";
-import type { MembershipRequest, MemberReply } from "../../../src/net/peer/call-schemas.ts";
+import type { MembershipRequest, MemberReply } from "../../../src/net/peer/wire/call-schemas.ts";
 
 const n4 = "n4" as NodeId;
 const n5 = "n5" as NodeId;

@@ -2,9 +2,9 @@
 import { pack, Packr, unpack } from "msgpackr";
 import { describe, expect, test } from "vitest";
 import { MalformedError } from "../../../src/lib/bytes.ts";
-import { MsgpackReader } from "../../../src/net/peer/msgpack.ts";
-import { ALL_CALLS } from "../../../src/net/peer/peer-calls.ts";
-import * as wire from "../../../src/net/peer/wire.ts";
+import { MsgpackReader } from "../../../src/net/peer/wire/msgpack.ts";
+import { ALL_CALLS } from "../../../src/net/peer/wire/peer-calls.ts";
+import * as wire from "../../../src/net/peer/wire/wire.ts";
 import { Prng } from "../../support/prng.ts";
 import { sized } from "../../support/sized.ts";
 import { n1, n2, withValidChecksum } from "./arbitrary.ts";

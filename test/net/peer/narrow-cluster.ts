@@ -6,8 +6,11 @@ import type { Input, Message } from "../../../src/core/raft/message.ts";
 import { Raft } from "../../../src/core/raft/raft.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
 import type { Millis } from "../../../src/lib/clock.ts";
-import { type HttpTransport, transportLimits } from "../../../src/net/peer/http-transport.ts";
-import type { PeerHandlers } from "../../../src/net/peer/peer-calls.ts";
+import {
+  type HttpTransport,
+  transportLimits,
+} from "../../../src/net/peer/sending/http-transport.ts";
+import type { PeerHandlers } from "../../../src/net/peer/wire/peer-calls.ts";
 import type { Config } from "../../../src/server/config/config.ts";
 import { raftOptions } from "../../../src/server/config/sizing.ts";
 import { emptySavedState } from "../../core/raft/defaults.ts";

@@ -3,7 +3,7 @@
  * peer transport with the default timeouts, on a simulated clock.
  */
 import { describe, expect, test } from "vitest";
-import { peerServerLimits } from "../../../src/net/peer/peer-server.ts";
+import { peerServerLimits } from "../../../src/net/peer/serving/peer-server.ts";
 import { type NarrowCluster, startCluster, TIMING } from "./narrow-cluster.ts";
 import { FAST, type Layout, LAYOUTS, Links } from "./narrow-layouts.ts";
 import type { LinkShape } from "./narrow-network.ts";

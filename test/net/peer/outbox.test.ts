@@ -3,10 +3,10 @@ import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { Prng } from "../../support/prng.ts";
 import type { Message } from "../../../src/core/raft/message.ts";
 import type { Index, Term } from "../../../src/core/raft/types.ts";
-import { Backoff } from "../../../src/net/peer/backoff.ts";
-import { messageBytes } from "../../../src/net/peer/codec.ts";
-import { Outbox } from "../../../src/net/peer/outbox.ts";
-import { MESSAGES_COUNT_MAX } from "../../../src/net/peer/protocol.ts";
+import { Backoff } from "../../../src/net/peer/sending/backoff.ts";
+import { messageBytes } from "../../../src/net/peer/wire/codec.ts";
+import { Outbox } from "../../../src/net/peer/sending/outbox.ts";
+import { MESSAGES_COUNT_MAX } from "../../../src/net/peer/wire/protocol.ts";
 import { appendOf, heartbeatOf, n1, n2 } from "./arbitrary.ts";
 
 const roomy = { messages: 1000, bytes: 1_000_000 };

@@ -2,9 +2,9 @@
 import { describe, expect, test } from "vitest";
 import { MalformedError } from "../../../src/lib/bytes.ts";
 import { MEMBERS_MAX } from "../../../src/core/raft/membership.ts";
-import { type Packable, encodeWithChecksum } from "../../../src/net/peer/msgpack.ts";
-import { ALL_CALLS, PEER_CALLS } from "../../../src/net/peer/peer-calls.ts";
-import { FORWARD_COUNT_MAX } from "../../../src/net/peer/protocol.ts";
+import { type Packable, encodeWithChecksum } from "../../../src/net/peer/wire/msgpack.ts";
+import { ALL_CALLS, PEER_CALLS } from "../../../src/net/peer/wire/peer-calls.ts";
+import { FORWARD_COUNT_MAX } from "../../../src/net/peer/wire/protocol.ts";
 import golden from "../../golden/peer-calls.json" with { type: "json" };
 import { n1, n2 } from "./arbitrary.ts";
 import { CALL_EXAMPLES } from "./call-examples.ts";

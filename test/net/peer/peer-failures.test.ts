@@ -1,6 +1,6 @@
 /** An unexpected exception in a peer call fails only that call, with an unknown outcome. */
 import { afterEach, describe, expect, test, vi } from "vitest";
-import { ALL_CALLS } from "../../../src/net/peer/peer-calls.ts";
+import { ALL_CALLS } from "../../../src/net/peer/wire/peer-calls.ts";
 import { testLayer } from "../request/layer.ts";
 import { heartbeatOf, n2 } from "./arbitrary.ts";
 import { CALL_EXAMPLES } from "./call-examples.ts";

@@ -2,8 +2,8 @@
 import { connect, type Socket } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
 import { MalformedError } from "../../../src/lib/bytes.ts";
-import { encodeMessages } from "../../../src/net/peer/codec.ts";
-import { PEER_CALLS } from "../../../src/net/peer/peer-calls.ts";
+import { encodeMessages } from "../../../src/net/peer/wire/codec.ts";
+import { PEER_CALLS } from "../../../src/net/peer/wire/peer-calls.ts";
 import { heartbeatOf, n1 } from "./arbitrary.ts";
 import { until } from "../../support/until.ts";
 import { IDENTITY_LINES as identity, Lab, type RunningServer } from "./peers.ts";

@@ -13,14 +13,14 @@ import {
   type TransportLimits,
   type TransportOptions,
   transportLimits,
-} from "../../../src/net/peer/http-transport.ts";
-import type { Admission, Identity } from "../../../src/net/peer/identity.ts";
+} from "../../../src/net/peer/sending/http-transport.ts";
+import type { Admission, Identity } from "../../../src/net/peer/wire/identity.ts";
 import {
   createPeerServer,
   type PeerServerLimits,
   peerServerLimits,
-} from "../../../src/net/peer/peer-server.ts";
-import type { PeerHandlers } from "../../../src/net/peer/peer-calls.ts";
+} from "../../../src/net/peer/serving/peer-server.ts";
+import type { PeerHandlers } from "../../../src/net/peer/wire/peer-calls.ts";
 import type { RequestLayer } from "../../../src/net/request/scope.ts";
 import { testLayer } from "../request/layer.ts";
 import { freePorts } from "../../support/ports.ts";

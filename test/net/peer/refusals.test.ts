@@ -1,8 +1,8 @@
 /** Rejections between peers, each logged once with a clear message. */
 import { Client } from "undici";
 import { afterEach, describe, expect, test, vi } from "vitest";
-import { isRefusalCode, REFUSALS } from "../../../src/net/peer/identity.ts";
-import { encodeMessages } from "../../../src/net/peer/codec.ts";
+import { isRefusalCode, REFUSALS } from "../../../src/net/peer/wire/identity.ts";
+import { encodeMessages } from "../../../src/net/peer/wire/codec.ts";
 import { appendOf, heartbeatOf, n1, n2 } from "./arbitrary.ts";
 import { until } from "../../support/until.ts";
 import { identityOf, Lab, LONG_TIMEOUT_MS, type RunningServer } from "./peers.ts";

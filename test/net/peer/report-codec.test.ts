@@ -1,7 +1,7 @@
 /** The optional fields of a report. The decoder silently drops those that it does not know. */
 import { expect, test } from "vitest";
-import { reportReply } from "../../../src/net/peer/report-codec.ts";
-import { checksummed } from "../../../src/net/peer/wire.ts";
+import { reportReply } from "../../../src/net/peer/wire/report-codec.ts";
+import { checksummed } from "../../../src/net/peer/wire/wire.ts";
 import { REPORT } from "./report-example.ts";
 
 const CLAIM = { member: "n2", label: "one.label", generation: 3, isHeld: true, failedAgoMs: null };

@@ -1,6 +1,6 @@
 /** An example of a leader's status report. */
 import type { NodeId } from "../../../src/core/raft/types.ts";
-import type { NodeReport } from "../../../src/net/peer/report-codec.ts";
+import type { NodeReport } from "../../../src/net/peer/wire/report-codec.ts";
 
 export const REPORT: NodeReport = {
   version: "1.2.3",

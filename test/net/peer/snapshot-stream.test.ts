@@ -2,10 +2,10 @@
 import { connect } from "node:net";
 import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import type { NodeId } from "../../../src/core/raft/types.ts";
-import type { ChunkReply } from "../../../src/net/peer/call-schemas.ts";
+import type { ChunkReply } from "../../../src/net/peer/wire/call-schemas.ts";
 import type { SnapshotChunk } from "../../../src/core/driver/incoming-snapshot.ts";
-import { Backoff } from "../../../src/net/peer/backoff.ts";
-import { PeerLink } from "../../../src/net/peer/peer-link.ts";
+import { Backoff } from "../../../src/net/peer/sending/backoff.ts";
+import { PeerLink } from "../../../src/net/peer/sending/peer-link.ts";
 import { n2 } from "./arbitrary.ts";
 import { until } from "../../support/until.ts";
 import { Lab, LONG_TIMEOUT_MS, type RawServer, type RunningServer } from "./peers.ts";

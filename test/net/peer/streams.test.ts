@@ -2,12 +2,12 @@
 import { once } from "node:events";
 import type { Socket } from "node:net";
 import { afterEach, describe, expect, test, vi } from "vitest";
-import type { ForwardReply } from "../../../src/net/peer/call-schemas.ts";
+import type { ForwardReply } from "../../../src/net/peer/wire/call-schemas.ts";
 import type { Term } from "../../../src/core/raft/types.ts";
-import { decodeMessages } from "../../../src/net/peer/codec.ts";
-import { FrameReader } from "../../../src/net/peer/frames.ts";
-import { PeerCallError } from "../../../src/net/peer/peer-link.ts";
-import { type Admission, identityHeaders } from "../../../src/net/peer/identity.ts";
+import { decodeMessages } from "../../../src/net/peer/wire/codec.ts";
+import { FrameReader } from "../../../src/net/peer/wire/frames.ts";
+import { PeerCallError } from "../../../src/net/peer/sending/peer-link.ts";
+import { type Admission, identityHeaders } from "../../../src/net/peer/wire/identity.ts";
 import { appendOf, heartbeatOf, n1, n2 } from "./arbitrary.ts";
 import { until } from "../../support/until.ts";
 import { IDENTITY_LINES, identityOf, Lab, LONG_TIMEOUT_MS, type RunningServer } from "./peers.ts";

@@ -14,7 +14,7 @@ import { classifyNodeFiles } from "../../../src/server/bootstrap/directory/file-
 import { loadOrCreateIdentity } from "../../../src/server/bootstrap/load-identity.ts";
 import { LocalIdentity } from "../../../src/server/bootstrap/local-identity.ts";
 import * as damage from "../../../src/server/damage.ts";
-import { openPeerRegistry, recordMembership } from "../../../src/server/member-records.ts";
+import { openPeerRegistry, recordMembership } from "../../../src/server/members/member-records.ts";
 import { OPTIONS } from "../../core/repair/cluster.ts";
 import { Prng } from "../../support/prng.ts";
 import { SimDisk } from "../../verify/sim/disk.ts";

@@ -9,14 +9,14 @@ import { type MemberDigests, DivergenceCheck } from "../../../src/service/cluste
 import { NO_QUOTA } from "../../../src/core/kv/state.ts";
 import { ConsistencyCheck } from "../../../src/service/cluster/consistency-check.ts";
 import { LeaderWatch } from "../../../src/service/cluster/leader-watch.ts";
-import { PeerCallError } from "../../../src/net/peer/peer-link.ts";
+import { PeerCallError } from "../../../src/net/peer/sending/peer-link.ts";
 import { apply, chunksOf, compact, put, restore } from "../../core/kv/fixtures.ts";
 import { corruptStore } from "../../core/kv/corrupt-store.ts";
 import { Scheduler } from "../../../src/lib/scheduler.ts";
 import { timeoutsFor } from "../../../src/lib/timeouts.ts";
-import type { DigestReply, DigestRequest } from "../../../src/net/peer/call-schemas.ts";
+import type { DigestReply, DigestRequest } from "../../../src/net/peer/wire/call-schemas.ts";
 import { peerHandlers } from "../../../src/server/peer-handlers.ts";
-import { PEER_CALLS } from "../../../src/net/peer/peer-calls.ts";
+import { PEER_CALLS } from "../../../src/net/peer/wire/peer-calls.ts";
 
 const term = 7 as Term;
 const [n1, n2, n3, n4, n5] = ["n1", "n2", "n3", "n4", "n5"] as NodeId[] as [

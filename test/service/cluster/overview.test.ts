@@ -4,7 +4,7 @@ import { encodeCommand, type Quota } from "../../../src/core/kv/commands/command
 import { NO_QUOTA } from "../../../src/core/kv/state.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
 import type { Overview, OverviewCollector } from "../../../src/service/cluster/overview.ts";
-import { PeerCallError } from "../../../src/net/peer/peer-link.ts";
+import { PeerCallError } from "../../../src/net/peer/sending/peer-link.ts";
 import { must } from "../../../src/lib/assert.ts";
 import { eventually } from "../../support/until.ts";
 import { Lab, type LabNode, putOf, within } from "../lab.ts";

@@ -3,8 +3,8 @@ import { expect, test } from "vitest";
 import { PeerVerifier } from "../../../src/service/cluster/peer-verifier.ts";
 import { UNGUARDED } from "../../../src/lib/guard.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
-import type { IdentityClaim } from "../../../src/net/peer/call-schemas.ts";
-import type { Sender } from "../../../src/net/peer/identity.ts";
+import type { IdentityClaim } from "../../../src/net/peer/wire/call-schemas.ts";
+import type { Sender } from "../../../src/net/peer/wire/identity.ts";
 
 const [n2, n3] = ["n2" as NodeId, "n3" as NodeId] as const;
 

@@ -10,7 +10,7 @@ import {
   identityHeaders,
   type KnownPeer,
   knownPeerHeaders,
-} from "../../../src/net/peer/identity.ts";
+} from "../../../src/net/peer/wire/identity.ts";
 import { identityOf } from "../../net/peer/peers.ts";
 
 const [n1, n2, n3] = ["n1", "n2", "n3"] as [NodeId, NodeId, NodeId];

@@ -1,7 +1,7 @@
 /** The counters behind `quorate top --by`. */
 import { expect, test } from "vitest";
 import { Traffic } from "../../../src/service/cluster/traffic.ts";
-import { TRAFFIC_ROWS_MAX } from "../../../src/net/peer/call-schemas.ts";
+import { TRAFFIC_ROWS_MAX } from "../../../src/net/peer/wire/call-schemas.ts";
 import { put } from "../../core/kv/fixtures.ts";
 
 const ANN = { client: "10.0.0.1", author: { user: "ann", authRevision: 1 } };

@@ -1,10 +1,10 @@
 /** A fault in which an unauthenticated peer, which knows the node names, sends forged requests. */
 import { request } from "undici";
 import type { NodeId } from "../../../src/core/raft/types.ts";
-import { encodeMessages } from "../../../src/net/peer/codec.ts";
-import { identityHeaders } from "../../../src/net/peer/identity.ts";
-import { PEER_CALLS } from "../../../src/net/peer/peer-calls.ts";
-import { MEDIA_TYPE } from "../../../src/net/peer/protocol.ts";
+import { encodeMessages } from "../../../src/net/peer/wire/codec.ts";
+import { identityHeaders } from "../../../src/net/peer/wire/identity.ts";
+import { PEER_CALLS } from "../../../src/net/peer/wire/peer-calls.ts";
+import { MEDIA_TYPE } from "../../../src/net/peer/wire/protocol.ts";
 import { forgedMessage, forgedNumber } from "../../core/raft/forged.ts";
 import type { FaultContext } from "./fault-context.ts";
 import type { Nemesis } from "./nemesis.ts";

@@ -1,7 +1,7 @@
 /** Records peer requests, and replays them up to minutes later. */
 import { connect } from "node:net";
 import type { Prng } from "../../support/prng.ts";
-import { PEER_CALLS } from "../../../src/net/peer/peer-calls.ts";
+import { PEER_CALLS } from "../../../src/net/peer/wire/peer-calls.ts";
 import type { PeerProxy } from "../../support/peer-proxy.ts";
 import { type RawRequest, RequestSplitter } from "./request-splitter.ts";
 

@@ -1,7 +1,7 @@
 /** Splits the bytes of a peer connection into complete HTTP requests. */
-import { FrameReader } from "../../../src/net/peer/frames.ts";
-import { ALL_CALLS } from "../../../src/net/peer/peer-calls.ts";
-import { MEDIA_TYPE, STREAM_PATH } from "../../../src/net/peer/protocol.ts";
+import { FrameReader } from "../../../src/net/peer/wire/frames.ts";
+import { ALL_CALLS } from "../../../src/net/peer/wire/peer-calls.ts";
+import { MEDIA_TYPE, STREAM_PATH } from "../../../src/net/peer/wire/protocol.ts";
 
 /** One request as it was sent. */
 export interface RawRequest {

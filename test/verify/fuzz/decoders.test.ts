@@ -11,7 +11,7 @@ import { configurationOf } from "../../../src/core/raft/membership.ts";
 import type { ClusterTime, Index, NodeId, Term } from "../../../src/core/raft/types.ts";
 import { SnapshotEncoder, SnapshotScanner } from "../../../src/core/storage/snapshot-format.ts";
 import { appendOf, n1, n2 } from "../../net/peer/arbitrary.ts";
-import { decodeMessages, encodeMessages } from "../../../src/net/peer/codec.ts";
+import { decodeMessages, encodeMessages } from "../../../src/net/peer/wire/codec.ts";
 import { sized } from "../../support/sized.ts";
 import { etcdTargets } from "./etcd-targets.ts";
 import { http2Targets } from "./http2-targets.ts";

@@ -16,8 +16,8 @@ import {
 } from "../../../src/core/raft/membership.ts";
 import type { Message } from "../../../src/core/raft/message.ts";
 import type { ClusterTime, Index, NodeId, Term } from "../../../src/core/raft/types.ts";
-import { decodeMessages, encodeMessages } from "../../../src/net/peer/codec.ts";
-import { ALL_CALLS } from "../../../src/net/peer/peer-calls.ts";
+import { decodeMessages, encodeMessages } from "../../../src/net/peer/wire/codec.ts";
+import { ALL_CALLS } from "../../../src/net/peer/wire/peer-calls.ts";
 import { message, n1, n2, withValidChecksum } from "../../net/peer/arbitrary.ts";
 import { CALL_EXAMPLES } from "../../net/peer/call-examples.ts";
 import type { Mutator } from "./mutator.ts";

@@ -2,7 +2,7 @@
 import type { Prng } from "../../support/prng.ts";
 import type { Transport } from "../../../src/core/driver/interfaces.ts";
 import type { Message } from "../../../src/core/raft/message.ts";
-import { encodeMessages } from "../../../src/net/peer/codec.ts";
+import { encodeMessages } from "../../../src/net/peer/wire/codec.ts";
 import type { EventQueue } from "../sim/events.ts";
 import { SimNetwork, type Source } from "../sim/network.ts";
 import type { SimOptions } from "../sim/options.ts";

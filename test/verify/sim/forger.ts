@@ -4,7 +4,7 @@
  */
 import type { Prng } from "../../support/prng.ts";
 import type { NodeId, Term } from "../../../src/core/raft/types.ts";
-import type { Sender } from "../../../src/net/peer/identity.ts";
+import type { Sender } from "../../../src/net/peer/wire/identity.ts";
 import { forgedMessage, forgedNumber } from "../../core/raft/forged.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimNetwork } from "./network.ts";

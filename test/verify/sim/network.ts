@@ -6,9 +6,13 @@ import type { Transport } from "../../../src/core/driver/interfaces.ts";
 import type { ChunkResponse, SnapshotChunk } from "../../../src/core/driver/incoming-snapshot.ts";
 import type { Message } from "../../../src/core/raft/message.ts";
 import type { NodeId, Term } from "../../../src/core/raft/types.ts";
-import { messageBytes } from "../../../src/net/peer/codec.ts";
-import { BACKLOG_BYTES, isHeartbeat, isUrgent } from "../../../src/net/peer/heartbeat-stream.ts";
-import type { Sender } from "../../../src/net/peer/identity.ts";
+import { messageBytes } from "../../../src/net/peer/wire/codec.ts";
+import {
+  BACKLOG_BYTES,
+  isHeartbeat,
+  isUrgent,
+} from "../../../src/net/peer/sending/heartbeat-stream.ts";
+import type { Sender } from "../../../src/net/peer/wire/identity.ts";
 import type { Prng } from "../../support/prng.ts";
 import type { EventQueue } from "./events.ts";
 import type { Payload, SimLinks } from "./links.ts";

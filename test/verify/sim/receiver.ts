@@ -4,7 +4,7 @@ import type { PeerRegistry } from "../../../src/core/driver/identity.ts";
 import type { KvResult } from "../../../src/core/kv/store.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
 import { createPeerAdmission } from "../../../src/service/cluster/admission.ts";
-import type { Sender } from "../../../src/net/peer/identity.ts";
+import type { Sender } from "../../../src/net/peer/wire/identity.ts";
 import type { DiskCopies } from "./disk-copies.ts";
 import type { Receiver, SimNetwork } from "./network.ts";
 

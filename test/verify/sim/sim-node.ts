@@ -24,7 +24,7 @@ import { type Headroom, HEADROOM_CHECK_INTERVAL_MS } from "../../../src/core/sto
 import { type Scrub, SCRUB_STEP_MS } from "../../../src/core/storage/scrub.ts";
 import type { Wal } from "../../../src/core/storage/wal.ts";
 import { wallClockLogger } from "../../../src/service/cluster/wall-clock.ts";
-import type { Sender } from "../../../src/net/peer/identity.ts";
+import type { Sender } from "../../../src/net/peer/wire/identity.ts";
 import { type DiskAge, DiskCopies } from "./disk-copies.ts";
 import { type CompleteOperation, SimDisk } from "./disk.ts";
 import { DiskFaults } from "./disk-faults.ts";

@@ -18,15 +18,15 @@ import {
   acceptRead,
   type LeaderNode,
 } from "../../../src/service/cluster/leader-rpc.ts";
-import { type NodeReport, QUARANTINED } from "../../../src/net/peer/report-codec.ts";
+import { type NodeReport, QUARANTINED } from "../../../src/net/peer/wire/report-codec.ts";
 import { DivergenceCheck } from "../../../src/service/cluster/divergence.ts";
 import type { ConsistencyCheck } from "../../../src/service/cluster/consistency-check.ts";
 import { KvService, type KvServiceDeps, type ServedNode } from "../../../src/service/kv-service.ts";
 import { LeaderWatch } from "../../../src/service/cluster/leader-watch.ts";
-import { NO_CAPABILITIES } from "../../../src/net/peer/capabilities.ts";
-import { PEER_CALLS, type PeerCalls } from "../../../src/net/peer/peer-calls.ts";
-import { PeerCallError } from "../../../src/net/peer/peer-link.ts";
-import { STREAMED_CALL_BYTES_MAX } from "../../../src/net/peer/protocol.ts";
+import { NO_CAPABILITIES } from "../../../src/net/peer/wire/capabilities.ts";
+import { PEER_CALLS, type PeerCalls } from "../../../src/net/peer/wire/peer-calls.ts";
+import { PeerCallError } from "../../../src/net/peer/sending/peer-link.ts";
+import { STREAMED_CALL_BYTES_MAX } from "../../../src/net/peer/wire/protocol.ts";
 import { timeoutsFor } from "../../../src/lib/timeouts.ts";
 import type { EventQueue } from "./events.ts";
 import type { Payload } from "./links.ts";

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { asCallError } from "../../../service/cluster/leader-calls.ts";
-import { PeerCallError } from "../../../net/peer/peer-link.ts";
+import { PeerCallError } from "../../../net/peer/sending/peer-link.ts";
 import { createBootstrapTransport } from "../bootstrap-transport.ts";
 import { newIncarnation } from "../local-identity.ts";
 import { GIVE_UP, SWAP_ADVICE } from "./advice.ts";

@@ -12,7 +12,7 @@ import type { Disk } from "../../../core/storage/disk.ts";
 import { type OpenStorage, openStorage } from "../../../core/storage/open.ts";
 import { SLICE_BYTES, snapshotName } from "../../../core/storage/snapshot-files.ts";
 import { StorageError } from "../../../core/storage/storage-error.ts";
-import type { ChunkReply } from "../../../net/peer/call-schemas.ts";
+import type { ChunkReply } from "../../../net/peer/wire/call-schemas.ts";
 import { configurationFromEtcd } from "./converted-membership.ts";
 import type { EtcdSource } from "./etcd-source.ts";
 import { saveInitialSnapshot } from "../initial-state.ts";

@@ -7,7 +7,7 @@ import { hexId } from "../../../service/cluster/member-ids.nodejs.ts";
 import type { EtcdMember } from "../../../etcd/files/member-records.ts";
 import { isPlainName } from "../../../lib/text.ts";
 import type { ReadableDisk } from "../../../core/storage/disk.ts";
-import type { PeerHandlers } from "../../../net/peer/peer-calls.ts";
+import type { PeerHandlers } from "../../../net/peer/wire/peer-calls.ts";
 import { jsonOrNull } from "../../../lib/json.nodejs.ts";
 
 export const SWAP_FILE = "etcd-swap.json";

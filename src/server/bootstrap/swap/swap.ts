@@ -4,7 +4,7 @@ import { printable } from "../../../lib/text.ts";
 import { writeIdentity } from "../../../core/driver/identity.ts";
 import { replaceFile } from "../../../core/storage/disk.ts";
 import { StorageError } from "../../../core/storage/storage-error.ts";
-import type { PeerHandlers } from "../../../net/peer/peer-calls.ts";
+import type { PeerHandlers } from "../../../net/peer/wire/peer-calls.ts";
 import type { UnservedConversion } from "./unserved-conversion.ts";
 import { GIVE_UP, SWAP_ADVICE } from "./advice.ts";
 import { nextSwapStep, type RefusalReason, type SwapStep, type WaitReason } from "./agreement.ts";

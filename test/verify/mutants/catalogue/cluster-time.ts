@@ -103,7 +103,7 @@ export const clusterTime: readonly Mutation[] = [
     breaks: "A member of an earlier release gets messages that it cannot read.",
     edits: [
       {
-        file: "src/net/peer/peer-link.ts",
+        file: "src/net/peer/sending/peer-link.ts",
         from: "this.#capabilities = parseCapabilities(granted)",
         to: "this.#capabilities = new Set([...this.#capabilities, ...parseCapabilities(granted)])",
       },

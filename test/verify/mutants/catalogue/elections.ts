@@ -6,7 +6,7 @@ const core = "src/core/raft/core.ts";
 const follower = "src/core/raft/follower.ts";
 const leader = "src/core/raft/leader.ts";
 const raft = "src/core/raft/raft.ts";
-const identity = "src/net/peer/identity.ts";
+const identity = "src/net/peer/wire/identity.ts";
 
 export const elections: readonly Mutation[] = [
   {

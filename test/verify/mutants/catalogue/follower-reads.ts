@@ -116,7 +116,7 @@ export const followerReads: readonly Mutation[] = [
     breaks: "A leader of an older release gets a request that it cannot decode.",
     edits: [
       {
-        file: "src/net/peer/peer-link.ts",
+        file: "src/net/peer/sending/peer-link.ts",
         from: "call.adapt?.(request, capabilities) ?? request",
         to: "request",
       },

@@ -200,7 +200,7 @@ export const members: readonly Mutation[] = [
     breaks: "A message to a removed member is accepted by a later member of the same name.",
     edits: [
       {
-        file: "src/net/peer/identity.ts",
+        file: "src/net/peer/wire/identity.ts",
         from: "if (toEpoch !== undefined && toEpoch !== String(self.epoch)) {",
         to: "if (toEpoch === null) {",
       },

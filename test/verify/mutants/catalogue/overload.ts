@@ -79,7 +79,7 @@ export const overload: readonly Mutation[] = [
     breaks: "Unauthenticated connections that make a permitted call keep out members.",
     edits: [
       {
-        file: "src/net/peer/peer-server.ts",
+        file: "src/net/peer/serving/peer-server.ts",
         from: '=== "unauthenticated") return sender;',
         to: '=== "unauthenticated") {\n    trust(request.raw.socket);\n    return sender;\n  }',
       },

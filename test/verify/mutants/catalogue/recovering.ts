@@ -251,7 +251,7 @@ export const recoveringNodes: readonly Mutation[] = [
     breaks: "A rolled-back node gets a hello reply, and votes before it detects the rollback.",
     edits: [
       {
-        file: "src/net/peer/peer-server.ts",
+        file: "src/net/peer/serving/peer-server.ts",
         from: ' || (code === "NAME_IN_USE" && !isRecovering(sender))',
         to: "",
       },
@@ -263,7 +263,7 @@ export const recoveringNodes: readonly Mutation[] = [
     breaks: "Messages sent while peers persist a node's start number are lost, including votes.",
     edits: [
       {
-        file: "src/net/peer/message-sender.ts",
+        file: "src/net/peer/sending/message-sender.ts",
         from: '      if (error.refusal === "INCARNATION_PENDING") return false;\n',
         to: "",
       },
@@ -335,7 +335,7 @@ export const recoveringNodes: readonly Mutation[] = [
     breaks: "A node without its log relies on members that were removed.",
     edits: [
       {
-        file: "src/server/member-records.ts",
+        file: "src/server/members/member-records.ts",
         from: "  peerRegistry.forgetRemoved(configuration, index);\n",
         to: "",
       },

@@ -231,7 +231,7 @@ export const replication: readonly Mutation[] = [
     breaks: "A peer may send an integer beyond 2^53, which loses precision.",
     edits: [
       {
-        file: "src/net/peer/msgpack.ts",
+        file: "src/net/peer/wire/msgpack.ts",
         from: "if (!Number.isSafeInteger(value)) throw",
         to: "if (Number.isNaN(value)) throw",
       },

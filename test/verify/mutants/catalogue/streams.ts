@@ -7,7 +7,7 @@ export const streams: readonly Mutation[] = [
     breaks: "A removed node's messages are still accepted on its open stream.",
     edits: [
       {
-        file: "src/net/peer/stream-server.ts",
+        file: "src/net/peer/serving/stream-server.ts",
         from: "checkMember(this.#sender, admission) === null",
         to: "checkMember(this.#sender, admission) !== undefined",
       },
@@ -19,7 +19,7 @@ export const streams: readonly Mutation[] = [
     breaks: "A peer that has stopped reading is not reported as unreachable.",
     edits: [
       {
-        file: "src/net/peer/peer-stream.ts",
+        file: "src/net/peer/sending/peer-stream.ts",
         from: "if (isLate || this.#written - this.#pinged >= PING_BYTES)",
         to: "if (isLate && this.#written - this.#pinged >= PING_BYTES)",
       },
@@ -31,7 +31,7 @@ export const streams: readonly Mutation[] = [
     breaks: "A node that has recovered keeps sending its identity from during recovery.",
     edits: [
       {
-        file: "src/net/peer/peer-link.ts",
+        file: "src/net/peer/sending/peer-link.ts",
         from: "return isCurrent && this.#stream?.isClosed === false",
         to: "return this.#stream?.isClosed === false",
       },

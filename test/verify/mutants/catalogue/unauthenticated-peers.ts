@@ -6,7 +6,7 @@ const slowLeader = "src/core/raft/slow-leader.ts";
 const admission = "src/service/cluster/admission.ts";
 const proofs = "src/service/cluster/peer-verifier.ts";
 const recover = "src/server/offline/recover.ts";
-const peerServer = "src/net/peer/peer-server.ts";
+const peerServer = "src/net/peer/serving/peer-server.ts";
 const tlsListener = "src/net/listener/tls.ts";
 const revoked = "src/server/tls/certs/revoked.ts";
 const signedTokens = "src/server/signed-tokens.ts";
@@ -96,7 +96,7 @@ export const unauthenticatedPeers: readonly Mutation[] = [
     breaks: "An unauthenticated upgrade behind a pipelined request crashes the node.",
     edits: [
       {
-        file: "src/net/peer/stream-server.ts",
+        file: "src/net/peer/serving/stream-server.ts",
         from: '!== "ERR_HTTP_SOCKET_ASSIGNED"',
         to: '!== ""',
       },
@@ -108,7 +108,7 @@ export const unauthenticatedPeers: readonly Mutation[] = [
     breaks: "An unauthenticated upgrade with a truncated body crashes the node.",
     edits: [
       {
-        file: "src/net/peer/stream-server.ts",
+        file: "src/net/peer/serving/stream-server.ts",
         from: "if (stream !== socket)",
         to: "if (!stream)",
       },

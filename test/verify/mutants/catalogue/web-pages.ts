@@ -70,7 +70,7 @@ export const webPages: readonly Mutation[] = [
     breaks: "A page can impersonate a member at the peer port through DNS rebinding.",
     edits: [
       {
-        file: "src/net/peer/identity.ts",
+        file: "src/net/peer/wire/identity.ts",
         from: 'if (headers["origin"] !== undefined) {',
         to: 'if (headers["origin"] === "null") {',
       },

@@ -1,0 +1,83 @@
+/** `quorate import etcd`: copies the data of a running etcd cluster. */
+import { type Command, Option } from "commander";
+import { parseEndpoint, withScheme } from "../../client/endpoint.ts";
+import type { TlsOptions } from "../../client/tls-options.ts";
+import { EXIT_CODES } from "../exit.ts";
+import { resolveUserAndPassword } from "../credentials.ts";
+import { readEndpoints } from "../argument-parsers.ts";
+import { type CommonOptions, sessionAction, type Session, withCommonOptions } from "../session.ts";
+import { readTlsFiles } from "../tls-flags.ts";
+
+interface ImportFlags extends CommonOptions {
+  readonly from: readonly string[];
+  readonly fromUser?: string;
+  readonly fromCacert?: string;
+  readonly fromCert?: string;
+  readonly fromKey?: string;
+  readonly prefix: string;
+  readonly follow?: boolean;
+  readonly deleteExtra?: boolean;
+}
+
+const ETCD_PORT = 2379;
+
+const NOTES = `
+Keys keep their revisions, versions and leases, and users their passwords. If etcd needs a user, it
+must have the role root. A snapshot of etcd is kept in a temporary file meanwhile (see TMPDIR).
+Leases do not expire here while the import runs; afterwards their owners must renew them here.
+The cluster refuses other writes meanwhile, unless it has keys outside --prefix.
+A failed import can leave a partial copy, even with exit code 3.
+With --follow, changes are copied until Ctrl-C. Both sides are compared at the end. The command can
+be run again: it then copies what has changed, and deletes what etcd has deleted.
+If a snapshot cannot be imported (no role root, no HTTP/2), only keys and leases are copied, with a
+warning. With --delete-extra or a --from-* option, the command fails instead.
+
+Examples:
+  quorate import etcd --from http://old:2379 --prefix /registry/ --follow
+  quorate import etcd --from https://old:2379 --from-cacert etcd-ca.crt --from-user root
+${EXIT_CODES}`;
+
+export function addEtcdImport(group: Command): void {
+  const user = new Option(
+    "--from-user <name[:password]>",
+    "the etcd user; prompts for an omitted password",
+  );
+  const command = group
+    .command("etcd")
+    .description("Copy keys, leases and users from a running etcd cluster.")
+    .requiredOption("--from <url,…>", "etcd's client URLs, with https:// for TLS", readEndpoints)
+    .addOption(user.env("QUORATE_FROM_USER"))
+    .option("--from-cacert <file>", "CA certificate to verify etcd with (default: --cacert)")
+    .option("--from-cert <file>", "client certificate for etcd (default: --cert)")
+    .option("--from-key <file>", "the private key of --from-cert")
+    .option("--prefix <text>", "only keys with this prefix", "")
+    .option("--follow", "keep copying changes until Ctrl-C")
+    .option("--delete-extra", "delete keys of this cluster that etcd never had");
+  withCommonOptions(command).addHelpText("after", NOTES).action(sessionAction("write", run));
+}
+
+async function run(session: Session, flags: ImportFlags): Promise<void> {
+  // Imported here, as the other commands start faster without it.
+  const { importEtcd } = await import("./importer.ts");
+  const scheme = flags.fromCacert || flags.fromCert ? "https" : "http";
+  const exact = [flags.fromUser, flags.fromCacert, flags.fromCert, flags.deleteExtra];
+  await importEtcd(session, {
+    endpoints: flags.from.map((url) => parseEndpoint(withScheme(url, scheme, ETCD_PORT))),
+    tls: sourceTls(flags, session.access),
+    account: flags.fromUser
+      ? await resolveUserAndPassword(flags.fromUser, session.passwords)
+      : null,
+    timeoutMs: flags.timeout,
+    prefix: flags.prefix,
+    follows: flags.follow === true,
+    deletesExtra: flags.deleteExtra === true,
+    allowsPlainCopy: exact.every((flag) => flag === undefined),
+  });
+}
+
+/** Reads the TLS files for etcd; `shared` has the defaults. Throws CommandError or InputError. */
+function sourceTls(flags: ImportFlags, shared: TlsOptions): TlsOptions {
+  const { fromCacert: cacert = "", fromCert: cert = "", fromKey: key = "" } = flags;
+  const own = readTlsFiles({ cacert, cert, key }, "--from-");
+  return { ca: own.ca ?? shared.ca, cert: own.cert ?? shared.cert, key: own.key ?? shared.key };
+}

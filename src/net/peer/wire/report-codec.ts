@@ -1,0 +1,107 @@
+/**
+ * Encodes a node's status report for the cluster overview. It is JSON, so that nodes of different
+ * versions can read the fields that they have in common.
+ */
+import { z } from "zod";
+import { MalformedError } from "../../../lib/bytes.ts";
+import { mapped } from "../../../lib/codec.ts";
+import { isNodeId } from "../../../core/raft/types.ts";
+import { sharedBytes, tuple } from "./wire.ts";
+
+/** The `trouble` of a quarantined node. Every version reports this text, so it never changes. */
+export const QUARANTINED = "its state differs from the majority's";
+
+const number = z.number().nonnegative();
+
+/** A notable event on a node. */
+const event = z.object({
+  /** Unique within the cluster. */
+  id: z.string(),
+  time: z.iso.datetime(),
+  text: z.string(),
+});
+
+const follower = z.object({
+  name: z.string(),
+  /**
+   * The number of entries that the member is behind; null if it has not responded to the leader.
+   */
+  lag: number.nullable(),
+  /** The time since its last response. */
+  heardMs: number,
+});
+
+const member = z.object({ name: z.string().refine(isNodeId), peerUrl: z.string() });
+
+/** Says that a member is uploading parts of the log archive. */
+const uploadClaim = z.object({
+  member: z.string(),
+  /** The name of a label in the member's location, which its peers may not share. */
+  label: z.string(),
+  generation: number,
+  /** False while the member is still asking its peers for their claims. */
+  isHeld: z.boolean(),
+  /** The time since its previous upload failed; null if that succeeded. */
+  failedAgoMs: number.nullable(),
+});
+
+const nodeReport = z.object({
+  version: z.string(),
+  clientUrl: z.string(),
+  role: z.enum(["leader", "follower", "candidate", "learner"]),
+  term: number,
+  /** The node's problem, as a clause; null if it is healthy. */
+  trouble: z.string().nullable(),
+  /** Whether the node would count toward the quorum as a voter. */
+  counts: z.boolean(),
+  /** How long it has been the leader; null if it is not. */
+  leadsForMs: number.nullable(),
+  /** The leader's view of the other members. Empty unless the node is the leader. */
+  followers: z.array(follower).readonly(),
+  writesPerS: number,
+  readsPerS: number,
+  eventsPerS: number,
+  /** Null if there were no recent requests. */
+  p99Ms: number.nullable(),
+  fsyncMs: number.nullable(),
+  loopDelayMs: number.nullable(),
+  memoryBytes: number,
+  diskBytes: number,
+  watchers: number,
+  /** The start time of the latest backup that the node knows of, or null. */
+  lastBackup: z.iso.datetime().nullable(),
+  /** See `BackupHealth.continuesFrom`. Releases before 0.8.0 omit it. */
+  archivesFrom: number.nullable().optional(),
+  /** See `BackupHealth.archivedIndex`. Releases up to 0.8.0 omit it. */
+  archivedIndex: number.int().nullable().optional(),
+  /** Releases up to 0.8.0 omit it. */
+  uploadClaim: uploadClaim.nullable().optional(),
+  /** Newest first. */
+  events: z.array(event).readonly(),
+  /** The peer URLs of all members known to the node. Older versions omit it. */
+  members: z.array(member).readonly().default([]),
+});
+
+export type NodeEvent = z.output<typeof event>;
+export type UploadClaim = z.output<typeof uploadClaim>;
+export type NodeReport = z.output<typeof nodeReport>;
+
+export const reportReply = mapped(
+  tuple(sharedBytes),
+  (report: NodeReport): Uint8Array => Buffer.from(JSON.stringify(report)),
+  readReport,
+);
+
+function readReport(json: Uint8Array): NodeReport {
+  const { success, data } = nodeReport.safeParse(parsed(Buffer.from(json).toString()));
+  if (!success) throw new MalformedError("not the report of a node");
+  return data;
+}
+
+function parsed(json: string): unknown {
+  try {
+    return JSON.parse(json);
+  } catch {
+    throw new MalformedError("a report is not JSON");
+  }
+}
