@@ -1,10 +1,10 @@
 /** Connects the backups and the log archive to a node. */
+import { asCallError } from "../net/peer/sending/peer-link.ts";
 import { type BackupSettings, backupRankOf, tickMsOf } from "../backup/writing/archive-steps.ts";
 import { Archiver } from "../backup/writing/archiver.ts";
 import type { BackupSource } from "../backup/writing/archiver-deps.ts";
 import type { BackupTarget } from "../backup/targets/target.ts";
 import { nodeClock } from "../lib/clock.nodejs.ts";
-import { asCallError } from "../service/cluster/leader-calls.ts";
 import type { NodeReport } from "../net/peer/wire/report-codec.ts";
 import { nextSlice } from "../net/request/slices.ts";
 import type { Context } from "./context.ts";

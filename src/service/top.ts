@@ -1,5 +1,4 @@
 /** The busiest prefixes and clients of the whole cluster, combined from all members' counters. */
-import { asCallError } from "./cluster/leader-calls.ts";
 import type { ReadBarrier } from "./cluster/read-barrier.ts";
 import {
   addressOf,
@@ -18,7 +17,7 @@ import type { NodeId } from "../core/raft/types.ts";
 import type { Call } from "../net/request/call.ts";
 import type { TrafficRow } from "../net/peer/wire/call-schemas.ts";
 import type { PeerCalls } from "../net/peer/wire/peer-calls.ts";
-import { PeerCallError } from "../net/peer/sending/peer-link.ts";
+import { asCallError, PeerCallError } from "../net/peer/sending/peer-link.ts";
 import type { Permissions } from "./auth/permissions.ts";
 
 export interface TopDeps {

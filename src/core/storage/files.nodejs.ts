@@ -5,7 +5,6 @@ import {
   closeSync,
   constants,
   fstatSync,
-  fsyncSync,
   mkdirSync,
   openSync,
   read,
@@ -19,6 +18,7 @@ import {
   writev,
 } from "node:fs";
 import { dirname, join } from "node:path";
+import { syncPath } from "../../lib/files.nodejs.ts";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
 import type { DiskSpace, FilePart, Range } from "./disk.ts";
 
@@ -70,16 +70,6 @@ export function copyContents(from: string, to: string): void {
     }
   } finally {
     closeSync(source);
-  }
-}
-
-/** Makes a file, or the entries of a directory, durable. Blocks until then. */
-export function syncPath(path: string): void {
-  const fd = openSync(path, "r");
-  try {
-    fsyncSync(fd);
-  } finally {
-    closeSync(fd);
   }
 }
 

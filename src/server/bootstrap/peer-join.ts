@@ -3,7 +3,6 @@
  * through the members' peer ports. cluster/join-handler.ts handles these requests.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { asCallError } from "../../service/cluster/leader-calls.ts";
 import { must } from "../../lib/assert.ts";
 import { printable } from "../../lib/text.ts";
 import { timeoutsFor } from "../../lib/timeouts.ts";
@@ -13,7 +12,7 @@ import type { NodeId } from "../../core/raft/types.ts";
 import type { RequestLayer } from "../../net/request/scope.ts";
 import type { JoinReply } from "../../net/peer/wire/call-schemas.ts";
 import type { HttpTransport } from "../../net/peer/sending/http-transport.ts";
-import { PeerCallError } from "../../net/peer/sending/peer-link.ts";
+import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import { createJoiningServer, type JoiningHandlers } from "../../net/peer/serving/peer-server.ts";
 import type { Config } from "../config/config.ts";
 import { OperatorError } from "../../lib/operator-error.ts";

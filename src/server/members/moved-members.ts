@@ -1,11 +1,10 @@
 /** Rediscovers the other members after peer addresses have changed. */
 import type { Dispatcher } from "undici";
-import { asCallError } from "../../service/cluster/leader-calls.ts";
 import type { Config } from "../config/config.ts";
 import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import { memberOf } from "../../core/raft/membership.ts";
 import type { NodeId } from "../../core/raft/types.ts";
-import { PeerCallError } from "../../net/peer/sending/peer-link.ts";
+import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import type { NodeReport } from "../../net/peer/wire/report-codec.ts";
 import type { NodeComponents } from "../components.ts";
 import type { Log } from "../process/log.ts";

@@ -3,8 +3,7 @@ import { isVoter } from "../../core/raft/membership.ts";
 import { isQuorum } from "../../core/raft/quorum.ts";
 import { canVote } from "../../core/raft/status.ts";
 import type { NodeId } from "../../core/raft/types.ts";
-import { asCallError } from "../../service/cluster/leader-calls.ts";
-import { PeerCallError } from "../../net/peer/sending/peer-link.ts";
+import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import type { NodeComponents } from "../components.ts";
 import { sendHello } from "../peer-transport.ts";
 

@@ -10,8 +10,7 @@ import type { RaftNode } from "../../core/driver/node.ts";
 import { membersOf } from "../../core/raft/membership.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
-import { PeerCallError } from "../../net/peer/sending/peer-link.ts";
-import { asCallError } from "../cluster/leader-calls.ts";
+import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import type { LeaderWatch } from "../cluster/leader-watch.ts";
 
 export interface PropagationDeps {

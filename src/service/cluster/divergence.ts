@@ -18,12 +18,11 @@ import type {
   Digests,
   MajorityDigests,
 } from "../../net/peer/wire/call-schemas.ts";
-import { PeerCallError } from "../../net/peer/sending/peer-link.ts";
+import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import { QUARANTINED } from "../../net/peer/wire/report-codec.ts";
 import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import { type ConsistencyCheck, digestsDiffer } from "./consistency-check.ts";
-import { asCallError } from "./leader-calls.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 import type { MemberCapacity } from "./quota-manager.ts";
 

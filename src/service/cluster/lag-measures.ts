@@ -2,6 +2,7 @@
  * Measures for how long this node may have missed committed entries (docs/DESIGN-NOTES.md#lag).
  * No single measure detects every fault, so the lag is the largest of four.
  */
+import { asCallError } from "../../net/peer/sending/peer-link.ts";
 import type { RaftNode } from "../../core/driver/node.ts";
 import { Lag } from "../../core/raft/lag.ts";
 import type { RaftStatus } from "../../core/raft/status.ts";
@@ -9,7 +10,6 @@ import type { Index, NodeId } from "../../core/raft/types.ts";
 import type { Scheduler } from "../../lib/scheduler.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
-import { asCallError } from "./leader-calls.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 
 export interface LagMeasuresDeps {

@@ -1,5 +1,5 @@
 /** Forwards client requests to the leader, in batches. */
-import { assert, must } from "../../lib/assert.ts";
+import { must } from "../../lib/assert.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Guard } from "../../lib/guard.ts";
 import { TransientSet } from "../../lib/transient-map.ts";
@@ -8,7 +8,7 @@ import type { ReadProof } from "../../core/driver/read-batches.ts";
 import type { ProposalRefusal } from "../../core/raft/message.ts";
 import type { Index, NodeId, Position } from "../../core/raft/types.ts";
 import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
-import { PeerCallError } from "../../net/peer/sending/peer-link.ts";
+import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import { FORWARD_COUNT_MAX } from "../../net/peer/wire/protocol.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 
@@ -199,10 +199,4 @@ export function readIndexCalls(
       return wanted.map(() => ({ index, proof }));
     },
   });
-}
-
-/** Calls fail with a PeerCallError only. Any other error is a bug. */
-export function asCallError(error: unknown): PeerCallError {
-  assert(error instanceof PeerCallError, () => `a call failed unexpectedly: ${String(error)}`);
-  return error;
 }

@@ -8,9 +8,8 @@ import type { Timeouts } from "../../lib/timeouts.ts";
 import { majority } from "../../core/raft/quorum.ts";
 import type { Configuration, NodeId } from "../../core/raft/types.ts";
 import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
-import { PeerCallError } from "../../net/peer/sending/peer-link.ts";
+import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import type { NodeEvent, NodeReport } from "../../net/peer/wire/report-codec.ts";
-import { asCallError } from "./leader-calls.ts";
 import type { ReportedService, SelfReport, StoreTotals } from "./self-report.ts";
 
 /** `no_majority`: writes cannot commit. `degraded`: `text` describes the problems. */

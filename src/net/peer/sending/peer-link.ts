@@ -53,6 +53,12 @@ export class PeerCallError extends Error {
   }
 }
 
+/** Calls fail with a PeerCallError only. Any other error is a bug. */
+export function asCallError(error: unknown): PeerCallError {
+  assert(error instanceof PeerCallError, () => `a call failed unexpectedly: ${String(error)}`);
+  return error;
+}
+
 interface PeerCallOutcome {
   readonly sent: boolean;
   readonly refusal?: RefusalCode;

@@ -1,7 +1,8 @@
 /** File operations that are durable when they return. Tests wrap them to simulate crashes. */
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { copyContents, syncPath } from "../../../core/storage/files.nodejs.ts";
+import { syncPath } from "../../../lib/files.nodejs.ts";
+import { copyContents } from "../../../core/storage/files.nodejs.ts";
 
 export interface DurableFiles {
   /** Does nothing if the directory exists. Its parent must exist. */

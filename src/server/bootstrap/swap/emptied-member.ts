@@ -3,8 +3,7 @@
  * member waits for the others in turn, so only the operator can end the wait.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { asCallError } from "../../../service/cluster/leader-calls.ts";
-import { PeerCallError } from "../../../net/peer/sending/peer-link.ts";
+import { asCallError, PeerCallError } from "../../../net/peer/sending/peer-link.ts";
 import { createBootstrapTransport } from "../bootstrap-transport.ts";
 import { newIncarnation } from "../local-identity.ts";
 import { GIVE_UP, SWAP_ADVICE } from "./advice.ts";

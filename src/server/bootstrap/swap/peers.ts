@@ -1,6 +1,5 @@
 /** The peer port and the calls to other members during the swap from etcd. */
 import type { Config } from "../../config/config.ts";
-import { asCallError } from "../../../service/cluster/leader-calls.ts";
 import type { NodeIdentity } from "../../../core/driver/identity.ts";
 import type { Log } from "../../process/log.ts";
 import type { NodeId } from "../../../core/raft/types.ts";
@@ -9,7 +8,7 @@ import type { Disk } from "../../../core/storage/disk.ts";
 import type { Security } from "../../tls/security.ts";
 import type { HttpTransport } from "../../../net/peer/sending/http-transport.ts";
 import type { PeerHandlers } from "../../../net/peer/wire/peer-calls.ts";
-import { PeerCallError } from "../../../net/peer/sending/peer-link.ts";
+import { asCallError, PeerCallError } from "../../../net/peer/sending/peer-link.ts";
 import { createJoiningServer, type PeerServer } from "../../../net/peer/serving/peer-server.ts";
 import { createBootstrapTransport } from "../bootstrap-transport.ts";
 import { comparePositions } from "./agreement.ts";
