@@ -2,6 +2,7 @@
 import { Buffer } from "node:buffer";
 import { json, text as readText } from "node:stream/consumers";
 import { interceptors } from "undici";
+import { textToByteString } from "../lib/buffer.nodejs.ts";
 import type { CallerOptions, CallOptions } from "../client/caller.ts";
 import { type Endpoint, parseEndpoint } from "../client/endpoint.ts";
 import { QuorateError } from "../client/error.ts";
@@ -9,7 +10,7 @@ import { HttpClient, type UncheckedResponse } from "../client/http-client.ts";
 import type { TlsOptions } from "../client/index.ts";
 import { LinkedController } from "../client/linked-controller.ts";
 import { pause } from "../client/retries.ts";
-import { byteString, endOfPrefix } from "../lib/bytes.ts";
+import { endOfPrefix } from "../lib/bytes.ts";
 import { printable } from "../lib/text.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { tlsAdvice } from "./tls-flags.ts";
@@ -30,7 +31,7 @@ export interface KeyRange {
 
 /** Returns the range of a prefix. In etcd, `\0` means the first key, or no upper bound. */
 export function gatewayPrefixRange(prefix: string): KeyRange {
-  const key = byteString(Buffer.from(prefix));
+  const key = textToByteString(prefix);
   return { key: btoa(key || "\0"), range_end: btoa(endOfPrefix(key) ?? "\0") };
 }
 

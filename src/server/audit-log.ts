@@ -1,12 +1,12 @@
 /** Writes the audit log as JSON lines to a file or to standard output. See docs/SECURITY.md. */
 import { fstatSync, openSync } from "node:fs";
 import { stat } from "node:fs/promises";
+import { byteStringToText } from "../lib/buffer.nodejs.ts";
 import { serializeKeys } from "../http/routes/serializers.ts";
 import { BOUND_BYTES_MAX } from "../core/kv/mvcc/key.ts";
 import type { KeyRange } from "../core/kv/mvcc/query.ts";
 import { RateLimit } from "../lib/rate-limit.ts";
 import type { AuditAction, AuditLog, AuditRecord } from "../service/audit.ts";
-import { nameFromByteString } from "../service/auth/names.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import type { Jobs } from "../lib/jobs.nodejs.ts";
 import { OperatorError } from "../lib/operator-error.ts";
@@ -138,12 +138,12 @@ function lineOf(node: string, record: AuditRecord) {
   return {
     time: new Date().toISOString(),
     node,
-    user: user && nameFromByteString(user),
+    user: user && byteStringToText(user),
     client,
     action,
     ...(range !== undefined && describeRange(range, bytesMax)),
     ...(lease !== undefined && { lease: String(lease) }),
-    ...(about !== undefined && { about: nameFromByteString(about) }),
+    ...(about !== undefined && { about: byteStringToText(about) }),
     result,
     revision,
   };

@@ -1,11 +1,11 @@
 /** Signs and verifies JWTs (RFC 7519), compatible with etcd's `--auth-token jwt,…`. */
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
+import { byteStringToText, textToByteString } from "../lib/buffer.nodejs.ts";
 import type { AuthInfo } from "../core/kv/auth/users.ts";
 import { readPemFile } from "../lib/pem.nodejs.ts";
 import { readFileBytes } from "../lib/text.nodejs.ts";
 import { parseDuration, parseList } from "../lib/parse.ts";
 import type { SignedTokens } from "../service/auth/credentials.ts";
-import { nameToByteString, nameFromByteString } from "../service/auth/names.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import { OperatorError } from "../lib/operator-error.ts";
 
@@ -36,7 +36,7 @@ export async function openSignedTokens(setting: string): Promise<SignedTokens | 
         throw new ServiceError("INVALID_REQUEST", text);
       }
       const { SignJWT } = await import("jose");
-      return new SignJWT({ username: nameFromByteString(user), revision: authRevision })
+      return new SignJWT({ username: byteStringToText(user), revision: authRevision })
         .setProtectedHeader({ alg, typ: "JWT" })
         .setExpirationTime(new Date(Date.now() + ttlMs))
         .sign(privateKey);
@@ -124,6 +124,6 @@ function parseClaims({ exp, ...claims }: Readonly<Record<string, unknown>>) {
   const isComplete =
     typeof username === "string" && typeof revision === "number" && typeof exp === "number";
   if (!isComplete) return null;
-  const author: AuthInfo = { user: nameToByteString(username), authRevision: revision };
+  const author: AuthInfo = { user: textToByteString(username), authRevision: revision };
   return { author, leftMs: exp * 1_000 - Date.now() };
 }

@@ -1,4 +1,5 @@
 /** Converts rejections from the store and the watch hub into actionable client errors. */
+import { byteStringToText } from "../lib/buffer.nodejs.ts";
 import type { ExceededQuota } from "../core/kv/prefix-growth.ts";
 import type { KvRefusal, RefusedResult } from "../core/kv/commands/result.ts";
 import type { KvStore } from "../core/kv/store.ts";
@@ -6,7 +7,7 @@ import type { Metadata } from "../core/kv/mvcc/version.ts";
 import type { WatchRefusal } from "../core/watch/hub.ts";
 import type { AccessRequirement } from "../core/kv/auth/users.ts";
 import { deniedMessage } from "./auth/denied-message.ts";
-import { nameFromByteString, quotedName } from "./auth/names.ts";
+import { quotedName } from "./auth/names.ts";
 import { FIXED_RULES } from "../core/kv/rules.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import { revisionErrorDetails } from "../net/request/revisions.ts";
@@ -59,7 +60,7 @@ export function accessRefused(
   if (user === undefined) return new ServiceError(code, text);
   return new ServiceError(
     code,
-    text.replace(/^this user/, () => nameFromByteString(user)),
+    text.replace(/^this user/, () => byteStringToText(user)),
   );
 }
 
@@ -165,7 +166,7 @@ function overQuota({ prefix, unit, limit }: ExceededQuota): ServiceError {
   const text =
     `this write would exceed the quota of ${limit} ${unit} for the prefix ${quotedName(prefix)}: ` +
     "delete keys there, or ask an operator to raise it with quorate quota set";
-  return new ServiceError("NO_SPACE", text, { details: { prefix: nameFromByteString(prefix) } });
+  return new ServiceError("NO_SPACE", text, { details: { prefix: byteStringToText(prefix) } });
 }
 
 /** Whether a prefix quota refused the write, while the cluster itself may have space. */

@@ -3,8 +3,8 @@
  * from the next revision gives the rest. If etcd compacts what the watch needs, a new snapshot is
  * copied.
  */
-import { Buffer } from "node:buffer";
 import { Code, ConnectError, createClient } from "@connectrpc/connect";
+import { textToByteString } from "../../lib/buffer.nodejs.ts";
 import { QuorateError } from "../../client/error.ts";
 import { LinkedController } from "../../client/linked-controller.ts";
 import type { AuthData } from "../../etcd/files/auth-records.ts";
@@ -96,7 +96,7 @@ class EtcdImporter {
       this.#progress.end();
       warn(text);
     };
-    const prefix = Buffer.from(options.prefix).toString("latin1");
+    const prefix = textToByteString(options.prefix);
     this.#isKeySelected = (key) => key.startsWith(prefix);
     this.#source = new ImportSource({ ...options, warn: this.#warn });
     this.#target = new ImportTarget(access);

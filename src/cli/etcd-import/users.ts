@@ -1,5 +1,6 @@
 /** Copies the users and roles of etcd. */
 import { Buffer } from "node:buffer";
+import { byteStringToText } from "../../lib/buffer.nodejs.ts";
 import type { AuthData } from "../../etcd/files/auth-records.ts";
 import { ROOT } from "../../core/kv/auth/users.ts";
 import type { ImportTarget } from "./target.ts";
@@ -31,11 +32,11 @@ export async function copyUsers(
   for (const { name, passwordHash, roles: granted } of users) {
     const names = granted.filter((role) => known.has(role)).map((role) => btoa(role));
     const user = { name: btoa(name), password_hash: passwordHash, roles: names };
-    const replace = replaces && textOf(name) !== importingUser;
+    const replace = replaces && byteStringToText(name) !== importingUser;
     if (await target.importUsers({ user, replace })) changed++;
   }
   if (!replaces) return changed;
-  const theirs = new Set(users.map(({ name }) => textOf(name)));
+  const theirs = new Set(users.map(({ name }) => byteStringToText(name)));
   if (importingUser !== null && theirs.has(importingUser)) {
     warn(
       `user ${importingUser} runs this import, and keeps the password and roles of this cluster`,
@@ -48,8 +49,4 @@ export async function copyUsers(
     warn(`these users are not in etcd, and are kept: ${others.map(({ name }) => name).join(", ")}`);
   }
   return changed;
-}
-
-function textOf(name: string): string {
-  return Buffer.from(name, "latin1").toString();
 }

@@ -1,9 +1,10 @@
 /** The globs of `--exclude`. */
 import type { Minimatch } from "minimatch";
+import { byteStringToText } from "../../lib/buffer.nodejs.ts";
 import { quote } from "../../lib/text.ts";
 import { Output } from "../output.ts";
 import { Progress } from "../progress.ts";
-import { segmentsOf, textOfName } from "./names.ts";
+import { segmentsOf } from "./names.ts";
 
 /** Whether a name, or a folder above it, is excluded. A folder's name ends with a slash. */
 export type IsExcluded = (name: string) => boolean;
@@ -33,7 +34,7 @@ export async function exclusionsOf(
     .map((glob) => new library.Minimatch(glob, { ...OPTIONS, nobrace: true }));
   const report = nestedFolderReporter(warn);
   return (name) => {
-    const text = textOfName(name);
+    const text = byteStringToText(name);
     let end = 0;
     return segmentsOf(text).some((segment) => {
       end += segment.length + 1;

@@ -3,11 +3,11 @@ import { Buffer } from "node:buffer";
 import { closeSync, constants, lstatSync, openSync, readdirSync, readSync } from "node:fs";
 import type { PathLike, Stats } from "node:fs";
 import { getSystemErrorMessage } from "node:util";
+import { textToByteString } from "../../lib/buffer.nodejs.ts";
 import { syncDirectory } from "../../lib/files.nodejs.ts";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { displayValue } from "../output.ts";
-import { nameOfText } from "./names.ts";
 
 /** A file that has just become a link is not followed, and one that is now a FIFO cannot block. */
 const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
@@ -18,7 +18,7 @@ export class Folder {
   readonly root: string;
 
   constructor(path: string) {
-    this.root = nameOfText(path.endsWith("/") ? path : `${path}/`);
+    this.root = textToByteString(path.endsWith("/") ? path : `${path}/`);
   }
 
   pathOf(name: string): Buffer {

@@ -3,6 +3,7 @@
  * string, with one character per byte, because neither keys nor file names need be UTF-8.
  */
 import { Buffer, isUtf8 } from "node:buffer";
+import { byteStringToText } from "../../lib/buffer.nodejs.ts";
 
 /** Why a key is not written as a file. */
 export const SKIP_REASONS = {
@@ -25,14 +26,6 @@ const SEGMENT_BYTES_MAX = 255;
 const SEGMENTS_MAX = 256;
 const NOT_ASCII = /[\x80-\xff]/;
 
-export function nameOfText(text: string): string {
-  return Buffer.from(text).toString("latin1");
-}
-
-export function textOfName(name: string): string {
-  return NOT_ASCII.test(name) ? Buffer.from(name, "latin1").toString() : name;
-}
-
 /** Whether a segment of a name is never written or deleted. */
 export function isReserved(segment: string): boolean {
   return segment === ".git" || segment.startsWith(".quorate");
@@ -45,7 +38,7 @@ export function resemblesReserved(segment: string): boolean {
 
 /** Maps the spellings that a file system may take for one name to the same text. */
 export function fold(segment: string): string {
-  const text = textOfName(segment).replace(/\p{Default_Ignorable_Code_Point}/gu, "");
+  const text = byteStringToText(segment).replace(/\p{Default_Ignorable_Code_Point}/gu, "");
   return text.toUpperCase().toLowerCase().normalize("NFD");
 }
 

@@ -2,9 +2,10 @@
 import { accessSync, constants, mkdirSync, renameSync, rmdirSync, unlinkSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { must } from "../../lib/assert.ts";
+import { byteStringToText } from "../../lib/buffer.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { type Folder, parentOf, syncFolder } from "./folder.ts";
-import { isFolderName, textOfName } from "./names.ts";
+import { isFolderName } from "./names.ts";
 import type { PlannedEntry, PullPlan, Write } from "./pull-plan.ts";
 import { removeLeftover, Staging, type StagingOptions } from "./staging.ts";
 
@@ -64,9 +65,9 @@ function foldersOf(plan: PullPlan): Set<string> {
 }
 
 async function createRoot(folder: Folder): Promise<void> {
-  const root = resolve(textOfName(folder.root));
+  const root = resolve(byteStringToText(folder.root));
   try {
-    const first = mkdirSync(textOfName(folder.root), { recursive: true });
+    const first = mkdirSync(byteStringToText(folder.root), { recursive: true });
     if (first === undefined) return;
     for (let path = root; path.length >= resolve(first).length; path = dirname(path)) {
       await syncFolder(dirname(path));

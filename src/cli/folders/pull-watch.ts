@@ -2,6 +2,7 @@
  * `quorate pull --watch`. Each round writes the newest revision and then runs the program, so no
  * file changes while the program runs. A round that would delete files waits for a quiet prefix.
  */
+import { byteStringToText } from "../../lib/buffer.nodejs.ts";
 import { isTransient, QuorateError } from "../../client/error.ts";
 import { follow, type Followed } from "../../client/follow.ts";
 import { listPage } from "../../client/lists.ts";
@@ -12,7 +13,6 @@ import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { messageWithHint, type Session } from "../session.ts";
 import { ChangedKeys } from "./changed-keys.ts";
 import { Mirror } from "./mirror.ts";
-import { textOfName } from "./names.ts";
 import {
   noFilesText,
   preparePull,
@@ -100,7 +100,7 @@ class Watch {
     let reported = "";
     for (let failures = 1; ; failures++) {
       try {
-        return await follow(session.caller, { prefix: textOfName(prefix) }, this.#changes);
+        return await follow(session.caller, { prefix: byteStringToText(prefix) }, this.#changes);
       } catch (error) {
         if (!(error instanceof QuorateError) || !isTransient(error)) throw error;
         if (error.code !== reported) session.warn(`waiting: ${messageWithHint(error)}`);
@@ -138,7 +138,11 @@ class Watch {
   async #isClusterUp(): Promise<boolean> {
     const { session, prefix } = this.#job;
     try {
-      await listPage(session.caller, { prefix: textOfName(prefix), limit: 1, keysOnly: true });
+      await listPage(session.caller, {
+        prefix: byteStringToText(prefix),
+        limit: 1,
+        keysOnly: true,
+      });
       return true;
     } catch (error) {
       if (error instanceof QuorateError && isTransient(error)) return false;

@@ -1,5 +1,6 @@
 /** `quorate pull` without `--watch`: writes one revision, and runs the program. */
 import { Buffer } from "node:buffer";
+import { byteStringToText, textToByteString } from "../../lib/buffer.nodejs.ts";
 import { keysAt, mayBeLockKey } from "../../client/undo.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { historyAt } from "../history/revision-times.ts";
@@ -12,7 +13,7 @@ import { exclusionsOf } from "./exclusions.ts";
 import { Folder } from "./folder.ts";
 import { LockKeys } from "./lock-keys.ts";
 import { Mirror, type MirrorOptions, type WriteOptions } from "./mirror.ts";
-import { nameOfText, type SkipReason, textOfName } from "./names.ts";
+import { type SkipReason } from "./names.ts";
 import { printPlan, printResult, printSkipped, type Reported } from "./pull-report.ts";
 import { Reload } from "./reload.ts";
 
@@ -45,7 +46,7 @@ export async function preparePull(
   flags: PullFlags,
 ): Promise<Pull> {
   const folder = new Folder(given.folder);
-  const prefix = nameOfText(given.prefix);
+  const prefix = textToByteString(given.prefix);
   return {
     session,
     folder,
@@ -71,7 +72,7 @@ export function writeOptionsOf(
 }
 
 export function noFilesText({ prefix, folder }: Pull): string {
-  const name = JSON.stringify(textOfName(prefix));
+  const name = JSON.stringify(byteStringToText(prefix));
   return `there are no keys to pull under ${name}, so ${folder.display("")} is left as it is`;
 }
 

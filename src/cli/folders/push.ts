@@ -1,4 +1,5 @@
 /** The stages of `quorate push`: read, compare, confirm, write and report. */
+import { textToByteString } from "../../lib/buffer.nodejs.ts";
 import { QuorateError } from "../../client/error.ts";
 import {
   bytesToWrite,
@@ -35,7 +36,7 @@ import {
 import { formatSize, pluralize } from "../units.ts";
 import { exclusionsOf } from "./exclusions.ts";
 import { Folder } from "./folder.ts";
-import { isReserved, nameOfText, segmentsOf } from "./names.ts";
+import { isReserved, segmentsOf } from "./names.ts";
 import { type FolderContent, readFolder, type SourceOptions } from "./push-source.ts";
 import { transactionsOf } from "./push-transactions.ts";
 
@@ -90,7 +91,7 @@ export async function push(
     flags,
     send: senderOf(session),
     folder: new Folder(given.folder),
-    prefix: nameOfText(given.prefix),
+    prefix: textToByteString(given.prefix),
     isExcluded: await exclusionsOf(flags.exclude, session.warn),
     progress: new Progress(new Output(process.stderr)),
   };

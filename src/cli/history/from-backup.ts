@@ -1,5 +1,5 @@
 /** Reads the changes for `quorate history --from`, and says which periods it has searched. */
-import { Buffer } from "node:buffer";
+import { textToByteString } from "../../lib/buffer.nodejs.ts";
 import { type SearchStep, searchArchive } from "../../backup/reading/archive-search.ts";
 import { Identities } from "../../backup/reading/decryption.ts";
 import { type PastState, readStore, revisionBefore } from "../../backup/reading/read-store.ts";
@@ -122,7 +122,7 @@ function* changesIn(
   after: number,
   { key, prefix = "", prev = false }: HistoryQuery,
 ): Generator<Change, void> {
-  const name = Buffer.from(key ?? prefix).toString("latin1");
+  const name = textToByteString(key ?? prefix);
   const selection = { key: name as Key, kinds: new Set(EVENT_KINDS), withPrevious: prev };
   for (const version of expandChanges(store.changesFrom(after + 1))) {
     if (version.modRevision > last) return;

@@ -1,5 +1,5 @@
 /** The stages of `quorate undo`: compare, confirm, write and report. */
-import { Buffer } from "node:buffer";
+import { byteStringToText, textToByteString } from "../../lib/buffer.nodejs.ts";
 import { QuorateError } from "../../client/error.ts";
 import {
   applySteps,
@@ -102,10 +102,9 @@ export async function undo(
 }
 
 function targetsOf({ prefixes, keys }: Selection): readonly Target[] {
-  const bytesOf = (text: string) => Buffer.from(text).toString("latin1");
   return distinctTargets([
-    ...prefixes.map((prefix) => ({ prefix: bytesOf(prefix) })),
-    ...keys.map((key) => ({ key: bytesOf(key) })),
+    ...prefixes.map((prefix) => ({ prefix: textToByteString(prefix) })),
+    ...keys.map((key) => ({ key: textToByteString(key) })),
   ]);
 }
 
@@ -132,7 +131,7 @@ async function warnOfEmptyTargets({ session, send, targets, source, before }: Un
     if ((await keysAt(send, { ...target, revision: before }).next()).done !== true) continue;
     const [verb, bytes] =
       "key" in target ? ["is named", target.key] : ["starts with", target.prefix];
-    const name = JSON.stringify(Buffer.from(bytes, "latin1").toString());
+    const name = JSON.stringify(byteStringToText(bytes));
     session.warn(`no key ${verb} ${name}, now or at revision ${source.revision}`);
   }
 }

@@ -1,8 +1,8 @@
 /** etcd's Auth service. Users, roles and tokens are shared with the HTTP API. */
+import { textToByteString } from "../../lib/buffer.nodejs.ts";
 import type { AuthChange } from "../../core/kv/auth/change.ts";
 import { BCRYPT_COST_MAX, bcryptCostOf } from "../../core/kv/auth/password-hash.ts";
 import { type Permission, PERMISSION_TYPES, ROOT } from "../../core/kv/auth/users.ts";
-import { nameToByteString } from "../../service/auth/names.ts";
 import { newToken } from "../../service/auth/secrets.nodejs.ts";
 import type { Call } from "../../net/request/call.ts";
 import type { Backend } from "./backend.ts";
@@ -74,13 +74,13 @@ function userHandlers(backend: Backend, change: Change) {
     },
 
     userDelete: ({ name }, { call }) =>
-      change({ type: "deleteUser", user: nameToByteString(name) }, call),
+      change({ type: "deleteUser", user: textToByteString(name) }, call),
 
     /** As in etcd, setting an empty password locks the user out. */
     async userChangePassword({ name: user, password, hashedPassword }, { call }) {
       if (password === "" && hashedPassword !== "") {
         const passwordHash = bcryptOf(hashedPassword);
-        return change({ type: "setPassword", user: nameToByteString(user), passwordHash }, call);
+        return change({ type: "setPassword", user: textToByteString(user), passwordHash }, call);
       }
       await backend.service.users.setPassword({ user, password: password || newToken() }, call);
       return { header: backend.header() };
@@ -88,13 +88,13 @@ function userHandlers(backend: Backend, change: Change) {
 
     userGrantRole: ({ user, role }, { call }) =>
       change(
-        { type: "grantRole", user: nameToByteString(user), role: nameToByteString(role) },
+        { type: "grantRole", user: textToByteString(user), role: textToByteString(role) },
         call,
       ),
 
     userRevokeRole: ({ name, role }, { call }) =>
       change(
-        { type: "revokeRole", user: nameToByteString(name), role: nameToByteString(role) },
+        { type: "revokeRole", user: textToByteString(name), role: textToByteString(role) },
         call,
       ),
   } satisfies Partial<Handlers<typeof Auth>>;
@@ -104,7 +104,7 @@ function roleHandlers(backend: Backend, change: Change) {
   return {
     async roleAdd({ name }, { call }) {
       if (name === "") throw etcdError("roleEmpty");
-      return change({ type: "addRole", role: nameToByteString(name) }, call);
+      return change({ type: "addRole", role: textToByteString(name) }, call);
     },
 
     async roleGet({ role: name }, { call }) {
@@ -121,7 +121,7 @@ function roleHandlers(backend: Backend, change: Change) {
     },
 
     roleDelete: ({ role }, { call }) =>
-      change({ type: "deleteRole", role: nameToByteString(role) }, call),
+      change({ type: "deleteRole", role: textToByteString(role) }, call),
 
     async roleGrantPermission({ name, perm }, { call }) {
       if (perm === undefined) throw etcdError("permissionNotGiven");
@@ -132,7 +132,7 @@ function roleHandlers(backend: Backend, change: Change) {
 
     roleRevokePermission({ role, key, rangeEnd }, { call }) {
       const range = keyRangeOf(key, rangeEnd);
-      return change({ type: "revokePermission", role: nameToByteString(role), range }, call);
+      return change({ type: "revokePermission", role: textToByteString(role), range }, call);
     },
   } satisfies Partial<Handlers<typeof Auth>>;
 }

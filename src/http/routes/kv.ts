@@ -1,5 +1,6 @@
 /** Single keys at `/v1/kv/{key}`, with their metadata in the body. */
 import { z } from "zod";
+import { byteStringToText } from "../../lib/buffer.nodejs.ts";
 import type { SuccessResult } from "../../core/kv/commands/result.ts";
 import { parseValue } from "../body.ts";
 import type { Headers } from "../errors.ts";
@@ -28,7 +29,7 @@ import {
 } from "../responses.ts";
 import { route } from "../route.ts";
 import { counter, deleteResult, keyValue, putResult } from "../openapi/responses.ts";
-import { serializeItem, serializeExpiry, serializeMetadata, keyToText } from "./serializers.ts";
+import { serializeItem, serializeExpiry, serializeMetadata } from "./serializers.ts";
 import { revisionOf } from "./history.ts";
 import { readOrWait } from "./long-poll.ts";
 import {
@@ -116,7 +117,7 @@ export const kvRoutes = [
       const done = await service.write(buildPutCommand(key, value, context), call);
       const { current, previous } = done;
       const result = () => ({
-        key: keyToText(key),
+        key: byteStringToText(key),
         ...(current !== null && { ...serializeMetadata(current), ...serializeExpiry(done) }),
         ...(query.prev && serializePrevious(done)),
       });

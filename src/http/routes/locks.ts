@@ -1,6 +1,7 @@
 /** Locks with fencing tokens. */
 import { createHash, randomBytes } from "node:crypto";
 import { z } from "zod";
+import { byteStringToText } from "../../lib/buffer.nodejs.ts";
 import { formatTime } from "../../lib/time.nodejs.ts";
 import type { HeldLock, LockState } from "../../service/locks/locks.ts";
 import { authenticate } from "../authenticate.ts";
@@ -20,7 +21,6 @@ import { jsonResponse, listResponse, replayHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { lock, lockList, lockState, released } from "../openapi/responses.ts";
 import { encodeKeyCursor, decodeKeyCursor } from "./cursor.ts";
-import { keyToText } from "./serializers.ts";
 import { LazyArray } from "../incremental-json.ts";
 
 const LOCKS = "/v1/locks";
@@ -159,7 +159,7 @@ function serializeLock({ key, token, owner, since }: HeldLock) {
   return {
     token,
     owner,
-    key: keyToText(key),
+    key: byteStringToText(key),
     ...(since !== undefined && { since: formatTime(since) }),
   };
 }
@@ -173,7 +173,7 @@ function isPlaceKept(header: string | string[] | undefined): boolean {
 }
 
 function nameIn(path: string): string {
-  return keyToText(keyFromPath(path, `${LOCKS}/`));
+  return byteStringToText(keyFromPath(path, `${LOCKS}/`));
 }
 
 /**

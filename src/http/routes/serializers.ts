@@ -71,11 +71,6 @@ export function serializeKeys(keys: readonly string[]) {
   };
 }
 
-/** Decodes a key that came from a path, and so is valid UTF-8. */
-export function keyToText(key: Key): string {
-  return Buffer.from(key, "latin1").toString("utf8");
-}
-
 function serializeValue(stored: StoredValue) {
   const { text, encoding } = readable(stored);
   return { value: text, encoding };

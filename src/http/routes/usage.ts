@@ -1,10 +1,10 @@
 /** Routes that show what fills and loads the cluster, and that limit prefixes. */
 import { z } from "zod";
+import { byteStringToText } from "../../lib/buffer.nodejs.ts";
 import { addressOf, type TrafficGroup, WINDOW_MS } from "../../service/cluster/traffic.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
 import type { Child, Usage } from "../../core/kv/mvcc/usage.ts";
 import type { PrefixQuotaChange } from "../../core/kv/prefix-quotas.ts";
-import { nameFromByteString } from "../../service/auth/names.ts";
 import type { Room } from "../../service/space.ts";
 import type { TopReport } from "../../service/top.ts";
 import { parseKey, parsePrefix } from "../body.ts";
@@ -240,7 +240,7 @@ function serializeClient(name: string) {
   const client = addressOf(name);
   return {
     client,
-    ...(name !== client && { user: nameFromByteString(name.slice(client.length + 1)) }),
+    ...(name !== client && { user: byteStringToText(name.slice(client.length + 1)) }),
   };
 }
 

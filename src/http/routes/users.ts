@@ -1,11 +1,11 @@
 /** Routes for users, roles and API tokens (see docs/SECURITY.md). */
 import type { FastifyRequest } from "fastify";
 import { z } from "zod";
+import { byteStringToText, textToByteString } from "../../lib/buffer.nodejs.ts";
 import type { Permission, Role, User } from "../../core/kv/auth/users.ts";
 import { prefixEnd } from "../../core/kv/mvcc/key.ts";
 import { type KeyRange, prefixRange } from "../../core/kv/mvcc/query.ts";
 import { parseCredentials } from "../../service/auth/credentials.ts";
-import { nameToByteString, nameFromByteString } from "../../service/auth/names.ts";
 import type { TokenView } from "../../service/auth/users.ts";
 import { type Call, userOf } from "../../net/request/call.ts";
 import { ServiceError } from "../../net/request/errors.ts";
@@ -128,8 +128,8 @@ export const userRoutes = [
     async handle({ service, call, path, body }) {
       const type = body.grant === undefined ? "revokeRole" : "grantRole";
       const names = {
-        user: nameToByteString(nameIn(path, USERS)),
-        role: nameToByteString(subjectOf(body)),
+        user: textToByteString(nameIn(path, USERS)),
+        role: textToByteString(subjectOf(body)),
       };
       return listResponse(serializeUser(await service.users.changeUser({ type, ...names }, call)));
     },
@@ -144,7 +144,7 @@ export const userRoutes = [
     errors: [...WRITE_ERRORS, "USER_NOT_FOUND", "ROOT_PROTECTED"],
     example: { url: `${USERS}/ann` },
     async handle({ service, call, path }) {
-      const user = nameToByteString(nameIn(path, USERS));
+      const user = textToByteString(nameIn(path, USERS));
       await service.users.change({ type: "deleteUser", user }, call);
       return jsonResponse({});
     },
@@ -187,7 +187,7 @@ export const userRoutes = [
     async handle({ service, call, path, body }) {
       const permissions = body.permissions.map(permissionOf);
       const role = {
-        name: nameToByteString(nameIn(path, ROLES)),
+        name: textToByteString(nameIn(path, ROLES)),
         permissions,
         isOperator: body.operator,
       };
@@ -206,7 +206,7 @@ export const userRoutes = [
     errors: [...WRITE_ERRORS, "ROLE_NOT_FOUND", "PERMISSION_NOT_GRANTED", "TOO_MANY_USERS"],
     example: { url: `${ROLES}/app`, body: { grant: { prefix: "shared/", right: "read" } } },
     async handle({ service, call, path, body }) {
-      const [role, range] = [nameToByteString(nameIn(path, ROLES)), rangeOf(subjectOf(body))];
+      const [role, range] = [textToByteString(nameIn(path, ROLES)), rangeOf(subjectOf(body))];
       const change =
         body.grant === undefined
           ? ({ type: "revokePermission", role, range } as const)
@@ -224,7 +224,7 @@ export const userRoutes = [
     errors: [...WRITE_ERRORS, "ROLE_NOT_FOUND", "ROOT_PROTECTED"],
     example: { url: `${ROLES}/app` },
     async handle({ service, call, path }) {
-      const role = nameToByteString(nameIn(path, ROLES));
+      const role = textToByteString(nameIn(path, ROLES));
       await service.users.change({ type: "deleteRole", role }, call);
       return jsonResponse({});
     },
@@ -282,7 +282,7 @@ export const userRoutes = [
 /** Returns the caller's user name, or null for an anonymous client. */
 function callerName(call: Call): string | null {
   const author = userOf(call);
-  return author && nameFromByteString(author.user);
+  return author && byteStringToText(author.user);
 }
 
 /**
@@ -298,7 +298,7 @@ function refuseTokens(call: Call, { headers }: FastifyRequest): void {
 
 /** Returns the name that follows `parent` in the path. */
 function nameIn(path: string, parent: string): string {
-  return nameFromByteString(keyFromPath(path, `${parent}/`));
+  return byteStringToText(keyFromPath(path, `${parent}/`));
 }
 
 /** What a PATCH grants or revokes. Throws ServiceError unless it does exactly one of them. */
@@ -338,7 +338,7 @@ function serializePermission({ right, key, end }: Permission) {
 
 function serializeRole({ name, permissions, isOperator: operator }: Role) {
   return {
-    name: nameFromByteString(name),
+    name: byteStringToText(name),
     permissions: new LazyArray(permissions, serializePermission),
     operator,
   };
@@ -346,8 +346,8 @@ function serializeRole({ name, permissions, isOperator: operator }: Role) {
 
 function serializeUser({ name, roles, passwordHash }: User) {
   return {
-    name: nameFromByteString(name),
-    roles: roles.map(nameFromByteString),
+    name: byteStringToText(name),
+    roles: roles.map(byteStringToText),
     password: passwordHash !== null,
   };
 }

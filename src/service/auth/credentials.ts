@@ -1,4 +1,5 @@
 /** Authenticates a request by its token, password or client certificate. */
+import { textToByteString } from "../../lib/buffer.nodejs.ts";
 import type { AuthChange } from "../../core/kv/auth/change.ts";
 import { lacksBcrypt } from "../../core/kv/auth/password-hash.ts";
 import { type AuthInfo, USER_BYTES_MAX } from "../../core/kv/auth/users.ts";
@@ -10,7 +11,6 @@ import type { RaftNode } from "../../core/driver/node.ts";
 import { callWithTimeout } from "../../net/request/call.ts";
 import { asServiceError, ServiceError } from "../../net/request/errors.ts";
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
-import { nameToByteString } from "./names.ts";
 import { hashForEtcd, hashToken } from "./secrets.nodejs.ts";
 import type { Cancellation } from "./password-queue.ts";
 import { type Password, Passwords } from "./passwords.ts";
@@ -84,7 +84,7 @@ export class Authenticator {
     if (password !== undefined) return this.#lookUpCache(cacheKeyOf(password, client));
     if (certificate === undefined) return null;
     // A certificate proves only the name, so it stays valid across changes to the user.
-    return { user: nameToByteString(certificate), authRevision: Number.MAX_SAFE_INTEGER };
+    return { user: textToByteString(certificate), authRevision: Number.MAX_SAFE_INTEGER };
   }
 
   /** Rejects with a ServiceError if the credentials are wrong, or `scope` closes during a wait. */
@@ -151,7 +151,7 @@ export class Authenticator {
   /** The user name as a byte string, and the stored password hash, or null if there is none. */
   #accountOf(name: string): { readonly user: string; readonly hash: string | null } {
     // No user has a longer name, and unauthenticated clients must not flood the audit log.
-    const user = nameToByteString(name).slice(0, USER_BYTES_MAX + 1);
+    const user = textToByteString(name).slice(0, USER_BYTES_MAX + 1);
     return { user, hash: this.#deps.store.users.users.get(user)?.passwordHash ?? null };
   }
 

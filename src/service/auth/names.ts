@@ -1,13 +1,5 @@
-/** Converts user and role names between text and the byte strings that the store uses. */
-import { byteString } from "../../lib/bytes.ts";
-
-export function nameToByteString(name: string): string {
-  return byteString(Buffer.from(name, "utf8"));
-}
-
-export function nameFromByteString(name: string): string {
-  return Buffer.from(name, "latin1").toString("utf8");
-}
+/** Formats the names of users, roles and tokens. */
+import { byteStringToText } from "../../lib/buffer.nodejs.ts";
 
 const QUOTED_BYTES_MAX = 200;
 
@@ -15,7 +7,7 @@ const QUOTED_BYTES_MAX = 200;
 export function quotedName(name: string): string {
   const rest = name.length > QUOTED_BYTES_MAX ? "…" : "";
   // JSON leaves these control characters unescaped.
-  return JSON.stringify(nameFromByteString(name.slice(0, QUOTED_BYTES_MAX)) + rest).replace(
+  return JSON.stringify(byteStringToText(name.slice(0, QUOTED_BYTES_MAX)) + rest).replace(
     /[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu,
     (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, "0")}`,
   );

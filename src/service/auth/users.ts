@@ -1,4 +1,5 @@
 /** Manages users, roles and tokens. Only root may do so, but users manage their own tokens. */
+import { byteStringToText, textToByteString } from "../../lib/buffer.nodejs.ts";
 import type { AuthChange } from "../../core/kv/auth/change.ts";
 import type { Token } from "../../core/kv/auth/tokens.ts";
 import type { AccessRequirement, Permission, Role, User } from "../../core/kv/auth/users.ts";
@@ -9,7 +10,7 @@ import { ServiceError } from "../../net/request/errors.ts";
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import { accessRefused, refusalError } from "../refusals.ts";
 import type { Authenticator, AuthenticatorDeps } from "./credentials.ts";
-import { nameToByteString, nameFromByteString, tokenId } from "./names.ts";
+import { tokenId } from "./names.ts";
 import { hashPassword, hashToken, newToken, PASSWORD_CHARS_MAX } from "./secrets.nodejs.ts";
 import type { Password } from "./passwords.ts";
 import type { Propagation } from "./propagation.ts";
@@ -72,7 +73,7 @@ export class UserAdmin {
     // This node may not have applied the entry that raised the format yet.
     if (store.format < FORMAT_5) await readBarrier.waitForReadIndex(call.deadline);
     const type = store.format < FORMAT_5 ? "grantPermission" : "etcdGrant";
-    await this.change({ type, role: nameToByteString(role), permission }, call);
+    await this.change({ type, role: textToByteString(role), permission }, call);
   }
 
   /** Enables authentication. `password`, if given, becomes root's password. */
@@ -84,7 +85,7 @@ export class UserAdmin {
   /** A user without a password authenticates with a certificate or a token. */
   async add(user: string, password: string | null, call: Call): Promise<void> {
     const passwordHash = await this.#hash(user, password, call);
-    await this.change({ type: "addUser", user: nameToByteString(user), passwordHash }, call);
+    await this.change({ type: "addUser", user: textToByteString(user), passwordHash }, call);
   }
 
   /** Creates the user, or updates the fields that are not null. */
@@ -97,8 +98,8 @@ export class UserAdmin {
     call: Call,
   ): Promise<User> {
     const passwordHash = await this.#hash(user, password, call);
-    const newRoles = roles?.map(nameToByteString) ?? null;
-    const name = nameToByteString(user);
+    const newRoles = roles?.map(textToByteString) ?? null;
+    const name = textToByteString(user);
     return this.changeUser({ type: "putUser", user: name, passwordHash, newRoles }, call);
   }
 
@@ -121,7 +122,7 @@ export class UserAdmin {
 
   async setPassword({ user, password }: Password, call: Call): Promise<void> {
     const passwordHash = await this.#hash(user, password, call);
-    await this.change({ type: "setPassword", user: nameToByteString(user), passwordHash }, call);
+    await this.change({ type: "setPassword", user: textToByteString(user), passwordHash }, call);
   }
 
   /** Verifies the password, and resolves to a session token. */
@@ -145,7 +146,7 @@ export class UserAdmin {
     { user, purpose, ttlMs }: NewToken,
     call: Call,
   ): Promise<TokenView & { readonly token: string }> {
-    const about = { user: nameToByteString(user), purpose: nameToByteString(purpose), ttlMs };
+    const about = { user: textToByteString(user), purpose: textToByteString(purpose), ttlMs };
     const token = await this.#newToken(about, call);
     return { id: tokenId(hashToken(token)), user, purpose, leftMs: ttlMs, token };
   }
@@ -161,8 +162,8 @@ export class UserAdmin {
       return [
         {
           id: tokenId(hash),
-          user: nameFromByteString(user),
-          purpose: nameFromByteString(purpose),
+          user: byteStringToText(user),
+          purpose: byteStringToText(purpose),
           leftMs,
         },
       ];
@@ -183,12 +184,12 @@ export class UserAdmin {
 
   /** Whether the user exists without a password, according to this node's state. */
   hasNoPassword(name: string): boolean {
-    return this.#deps.store.users.users.get(nameToByteString(name))?.passwordHash === null;
+    return this.#deps.store.users.users.get(textToByteString(name))?.passwordHash === null;
   }
 
   /** Reads a user. Users other than root may read only themselves. */
   async user(name: string, call: Call): Promise<User> {
-    const user = nameToByteString(name);
+    const user = textToByteString(name);
     const found = await this.#read({ user }, call, ({ users }) => users.get(user));
     if (found === undefined) throw accessRefused("USER_NOT_FOUND");
     return found;
@@ -196,7 +197,7 @@ export class UserAdmin {
 
   /** Reads a role. Users other than root may read only their own roles. */
   async role(name: string, call: Call): Promise<Role> {
-    const role = nameToByteString(name);
+    const role = textToByteString(name);
     const author = userOf(call);
     const found = await this.#read("user", call, ({ users, roles }) => {
       const isOwn = author !== null && users.get(author.user)?.roles.includes(role) === true;
@@ -266,7 +267,7 @@ export class UserAdmin {
   /** Hashes a password. The caller's permission is checked first, because hashing is slow. */
   async #hash(name: string, password: string | null, call: Call): Promise<string | null> {
     if (password === null) return null;
-    const user = await this.#read("root", call, ({ users }) => users.get(nameToByteString(name)));
+    const user = await this.#read("root", call, ({ users }) => users.get(textToByteString(name)));
     if (password.length > PASSWORD_CHARS_MAX) {
       const text = `a password has at most ${PASSWORD_CHARS_MAX} characters`;
       throw new ServiceError("INVALID_PARAM", text);

@@ -1,4 +1,5 @@
 /** The keys of Quorate's own locks, and the commands that change them. */
+import { byteStringToText } from "../../lib/buffer.nodejs.ts";
 import type { AuthInfo } from "../../core/kv/auth/users.ts";
 import { must } from "../../lib/assert.ts";
 import { isKeySize, type Key, keyFromBytes, prefixEnd } from "../../core/kv/mvcc/key.ts";
@@ -103,7 +104,7 @@ export function lockOwnerOf({ value }: KeyValue): string {
 
 /** The name of the lock whose queue has this prefix, or null if it is not a lock prefix. */
 function nameOf(prefix: Key): string | null {
-  const part = Buffer.from(prefix, "latin1").toString("utf8").slice(PREFIX.length, -1);
+  const part = byteStringToText(prefix).slice(PREFIX.length, -1);
   try {
     const name = decodeURIComponent(part);
     return lockPrefix(name) === prefix ? name : null;

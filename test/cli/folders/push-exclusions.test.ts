@@ -3,8 +3,8 @@ import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { Minimatch } from "minimatch";
 import { describe, expect, test } from "vitest";
+import { textToByteString } from "../../../src/lib/buffer.nodejs.ts";
 import { exclusionsOf } from "../../../src/cli/folders/exclusions.ts";
-import { nameOfText } from "../../../src/cli/folders/names.ts";
 import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
 import { writeFiles } from "./files.ts";
 
@@ -100,7 +100,7 @@ test.for([
 async function warningsOf(globs: string[], names: string[]): Promise<string[]> {
   const warnings: string[] = [];
   const isExcluded = await exclusionsOf(globs, (text) => warnings.push(text));
-  for (const name of names) expect(isExcluded(nameOfText(name))).toBe(true);
+  for (const name of names) expect(isExcluded(textToByteString(name))).toBe(true);
   return warnings;
 }
 
