@@ -191,7 +191,7 @@ function onStatus(
   parts.leaders.update(now);
   if (now.isRolledBack && !before.isRolledBack) beginRecovery(parts, config, log);
   if (before.isRecovering && !now.isRecovering) endRecovery(parts, now, log);
-  if (now.leader !== null && now.leader !== now.id) void parts.peers.fetchClientUrl(now.leader);
+  if (now.leader !== null && now.leader !== now.id) void parts.peers.probeLiveness(now.leader);
 }
 
 /**

@@ -17,8 +17,8 @@ import { startDivergenceCheck } from "./quarantine.ts";
 import { statusMessage, stuckDiskMessage } from "./status-messages.ts";
 import { watchSpace } from "./space-monitor.ts";
 
-/** How often the other nodes are asked for their client URLs. */
-const CLIENT_URLS_INTERVAL_MS = 5_000;
+/** How often the other nodes are probed, which also refreshes their client URLs. */
+const LIVENESS_INTERVAL_MS = 5_000;
 const SELF_SIGNED_INTERVAL_MS = 5_000;
 
 export function startBackgroundJobs(parts: NodeComponents, gate: Gate, context: Context): void {
@@ -43,8 +43,8 @@ function startMembershipJobs(parts: NodeComponents, context: Context): void {
   const { peers } = parts;
   startMemberDiscovery(parts, { config, jobs, dispatcher: security.dispatcher });
   jobs
-    .every("the refresh of client URLs", CLIENT_URLS_INTERVAL_MS, () => {
-      for (const { id } of peers.members) void peers.fetchClientUrl(id);
+    .every("the liveness probe of members", LIVENESS_INTERVAL_MS, () => {
+      for (const { id } of peers.members) void peers.probeLiveness(id);
     })
     .run();
   publishProfile(parts, context);

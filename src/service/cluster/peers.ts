@@ -155,8 +155,8 @@ export class Peers {
     if (others.length > 0) this.#setCandidates(id, others);
   }
 
-  /** Fetches the node's client URL. */
-  async fetchClientUrl(id: NodeId): Promise<void> {
+  /** Records whether the node responds, which ranks it for backups, and its client URL. */
+  async probeLiveness(id: NodeId): Promise<void> {
     const peer = this.#getOrCreate(id);
     if (peer.isHelloInFlight) return;
     peer.isHelloInFlight = true;

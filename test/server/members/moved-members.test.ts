@@ -19,7 +19,7 @@ test("the join token is not sent to the address of a removed member", async () =
   const hello = async (id: NodeId) => ({ clientUrl: `http://${id}.test` });
   const peers = new Peers(n1, () => {}, hello);
   peers.applyConfiguration(configurationOf(n1, n2, n3), configurationOf(n1, n2, n3));
-  await Promise.all([peers.fetchClientUrl(n2), peers.fetchClientUrl(n3)]);
+  await Promise.all([peers.probeLiveness(n2), peers.probeLiveness(n3)]);
   const configuration = configurationOf(n1, n3);
   peers.applyConfiguration(configuration, configuration);
   const parts = {

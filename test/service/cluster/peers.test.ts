@@ -218,11 +218,11 @@ test("a hello call fetches the client URL, and tries the next address on failure
   const n2 = "n2" as NodeId;
   follow({ n1: "http://n1.test", n2: "http://old.test" });
   peers.suggest(n2, "http://new.test");
-  await peers.fetchClientUrl(n2);
+  await peers.probeLiveness(n2);
   expect(urls).toEqual({ n2: "http://new.test" });
   expect(peers.get(n2)?.clientUrl).toBe(null);
   reply = { clientUrl: "http://clients.test" };
-  await peers.fetchClientUrl(n2);
+  await peers.probeLiveness(n2);
   expect(urls).toEqual({ n2: "http://new.test" });
   expect(peers.get(n2)?.clientUrl).toBe("http://clients.test");
 });

@@ -1,4 +1,24 @@
-/** Sends Raft messages, calls and snapshots to peers over HTTP. */
+/**
+ * Sends Raft messages, calls and snapshots to peers over HTTP.
+ *
+ * A node opens four kinds of connection to each peer:
+ *
+ * - The main stream carries all Raft messages in order (message-sender.ts). It also carries the
+ *   small calls that have a frame kind, such as forwarded writes (`PeerLink.call`).
+ * - The heartbeat stream carries copies of heartbeats and of election messages while the main
+ *   stream has a backlog (heartbeat-stream.ts).
+ * - The call pool carries every other call as a POST request.
+ * - The snapshot connection carries the chunks of one snapshot (snapshot-stream.ts).
+ *
+ * `transportLimits` derives six timeouts from Raft's timing:
+ *
+ * - `connectTimeoutMs`: a connection must open within this time.
+ * - `messageTimeoutMs`: the main stream fails after this time without progress.
+ * - `overtaking.stallMs`: heartbeats stop overtaking a backlog that has not moved for this time.
+ * - `callTimeoutMs`: a call fails after this time without a response or progress.
+ * - `requestTimeoutMs`: a call that must not be late fails after this time, despite progress.
+ * - `snapshotProgressTimeoutMs`: a snapshot fails after this time without progress.
+ */
 import type { buildConnector, Dispatcher } from "undici";
 import { assert } from "../../../lib/assert.ts";
 import type { Histogram } from "../../../lib/histogram.ts";
