@@ -1,5 +1,4 @@
 /** Copies the users and roles of etcd. */
-import { Buffer } from "node:buffer";
 import { byteStringToText } from "../../lib/buffer.nodejs.ts";
 import type { AuthData } from "../../etcd/files/auth-records.ts";
 import { ROOT } from "../../core/kv/auth/users.ts";
