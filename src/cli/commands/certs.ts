@@ -1,8 +1,9 @@
 /** `quorate certs …`: a built-in certificate authority that issues node and user certificates. */
-import { existsSync, mkdirSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { type Command, InvalidArgumentError } from "commander";
+import { createDirectory, syncIfSupported } from "../../lib/files.nodejs.ts";
 import type { Subject } from "../../server/tls/certs/authority.ts";
 import type { CertsFolder } from "../../server/tls/certs/folder.ts";
 import { InputError } from "../../lib/input-error.ts";
@@ -82,7 +83,7 @@ async function withFolder(
   // Imported here, as other commands start faster without it.
   const folders = await import("../../server/tls/certs/folder.ts");
   try {
-    if (createIfMissing) mkdirSync(dir, { recursive: true, mode: 0o700 });
+    if (createIfMissing) createDirectory(dir, syncIfSupported);
     // Concurrent commands would overwrite each other's record of issued certificates.
     const lock = existsSync(dir) ? await lockDirectory(dir) : null;
     try {

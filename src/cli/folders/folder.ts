@@ -4,7 +4,7 @@ import { closeSync, constants, lstatSync, openSync, readdirSync, readSync } from
 import type { PathLike, Stats } from "node:fs";
 import { getSystemErrorMessage } from "node:util";
 import { textToByteString } from "../../lib/buffer.nodejs.ts";
-import { syncDirectory } from "../../lib/files.nodejs.ts";
+import { isUnsupportedSync, syncDirectory } from "../../lib/files.nodejs.ts";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { displayValue } from "../output.ts";
@@ -112,11 +112,6 @@ export async function syncFolder(path: PathLike): Promise<void> {
   } catch (error) {
     if (!isUnsupportedSync(error)) throw error;
   }
-}
-
-/** Some file systems, such as those of SMB mounts, sync files but no folders. */
-export function isUnsupportedSync(error: unknown): boolean {
-  return hasCode(error, "EINVAL", "ENOTSUP");
 }
 
 /** Whether an error says that the file system cannot hold the name. */

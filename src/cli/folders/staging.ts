@@ -6,11 +6,12 @@
 import { randomBytes } from "node:crypto";
 import { closeSync, fsync, mkdirSync, openSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { promisify } from "node:util";
+import { isUnsupportedSync } from "../../lib/files.nodejs.ts";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import type { Progress } from "../progress.ts";
 import { pluralize } from "../units.ts";
-import { type Folder, hasCode, isRefusedName, isUnsupportedSync, parentOf } from "./folder.ts";
+import { type Folder, hasCode, isRefusedName, parentOf } from "./folder.ts";
 import { isFolderName, type SkipReason } from "./names.ts";
 import { copyOwnerAndMode } from "./pull-ownership.ts";
 import { type NewEntry, STAGING, type Write } from "./pull-plan.ts";

@@ -5,7 +5,6 @@ import {
   closeSync,
   constants,
   fstatSync,
-  mkdirSync,
   openSync,
   read,
   readdirSync,
@@ -17,8 +16,8 @@ import {
   writeFileSync,
   writev,
 } from "node:fs";
-import { dirname, join } from "node:path";
-import { syncPath } from "../../lib/files.nodejs.ts";
+import { join } from "node:path";
+import { createDirectory, syncPath } from "../../lib/files.nodejs.ts";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
 import type { DiskSpace, FilePart, Range } from "./disk.ts";
 
@@ -30,10 +29,7 @@ type Failure = Error | null;
  * process cannot use the directory.
  */
 export function makePrivate(path: string, warn?: (line: string) => void): void {
-  const first = mkdirSync(path, { recursive: true, mode: 0o700 });
-  for (let made = path; first !== undefined && made.length >= first.length; made = dirname(made)) {
-    syncPath(dirname(made));
-  }
+  createDirectory(path, syncPath);
   const { mode, uid } = statSync(path);
   try {
     if ((mode & 0o077) !== 0 && uid === process.getuid?.()) chmodSync(path, 0o700);

@@ -1,7 +1,8 @@
 /** Self-signed certificates for `--auto-tls`. They provide encryption, but no authentication. */
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { createDirectory, syncIfSupported } from "../../lib/files.nodejs.ts";
 import { urlHostname, isValidForAnyHost } from "../../lib/tls.nodejs.ts";
 import type { Config } from "../config/config.ts";
 import { asAddress } from "../config/values.ts";
@@ -101,17 +102,20 @@ async function create(
   const { from } = periodOf(0, Math.min(Date.now(), performance.timeOrigin + performance.now()));
   const { certificate, key } = await selfSign(subject, { ...periodOf(config.autoTlsDays), from });
   const mayBeTrusted = config.autoTls && existsSync(files.cert);
-  mkdirSync(dirname(files.cert), { recursive: true, mode: 0o700 });
+  createDirectory(dirname(files.cert), syncIfSupported);
   // The old pair stays in place until both new files are written, because the disk may be full.
   writeFileSync(`${files.key}.tmp`, key, { mode: 0o600 });
   writeFileSync(`${files.cert}.tmp`, certificate);
   const paths = [files.key, files.cert];
+  for (const path of paths) syncIfSupported(`${path}.tmp`);
   for (const path of paths.filter(existsSync)) {
     // `copyFileSync` needs chmod, which some folders refuse.
     const old = join(dirname(path), `old-${basename(path)}`);
     writeFileSync(old, readFileSync(path), { mode: statSync(path).mode });
+    syncIfSupported(old);
   }
   for (const path of paths) renameSync(`${path}.tmp`, path);
+  syncIfSupported(dirname(files.cert));
   if (mayBeTrusted) log.warn(`replaced ${files.cert}: clients that trust it need the new file`);
 }
 

@@ -1,7 +1,8 @@
 /** The directory of `quorate certs`, which holds a CA and the certificates that it has issued. */
 import { X509Certificate } from "node:crypto";
-import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { createDirectory, syncIfSupported } from "../../../lib/files.nodejs.ts";
 import { type PemKind, readPemFile } from "../../../lib/pem.nodejs.ts";
 import { parseJson } from "../../../lib/json.nodejs.ts";
 import { readTextFile } from "../../../lib/text.nodejs.ts";
@@ -57,7 +58,7 @@ export class CertsFolder {
   }
 
   async makeAuthority(oldKey: string | null = null): Promise<void> {
-    mkdirSync(this.path, { recursive: true, mode: 0o700 });
+    createDirectory(this.path, syncIfSupported);
     const days = Math.max(AUTHORITY_DAYS, 2 * this.#days);
     this.#write(AUTHORITY, await makeAuthority(this.#period(days), oldKey));
   }
@@ -141,11 +142,13 @@ function serialOf(certificate: string): string {
   return new X509Certificate(certificate).serialNumber.toLowerCase();
 }
 
-/** Replaces a file atomically. The mode is set at creation, so a key is never exposed. */
+/** Replaces a file atomically and durably. The mode is set at creation, so no key is exposed. */
 function replace(file: string, text: string, mode = 0o644): void {
   const temporary = `${file}.tmp`;
   // An old temporary file would keep its mode.
   rmSync(temporary, { force: true });
   writeFileSync(temporary, text, { mode, flag: "wx" });
+  syncIfSupported(temporary);
   renameSync(temporary, file);
+  syncIfSupported(dirname(file));
 }
