@@ -27,7 +27,7 @@ import { openSignedTokens } from "./signed-tokens.ts";
 export interface StartOptions {
   readonly config: Config;
   readonly log: Log;
-  /** Fires when startup should be aborted. */
+  /** Fires when the node is told to stop, which also aborts its startup. */
   readonly signal: AbortSignal;
 }
 

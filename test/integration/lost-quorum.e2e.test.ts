@@ -1,4 +1,6 @@
 /** What the log, the errors and the commands say about a first start and a lost quorum. */
+import { once } from "node:events";
+import { request } from "node:http";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { quorate } from "../cli/run.ts";
@@ -49,4 +51,18 @@ test("a first start lists the members once, and a lost quorum is named everywher
   other.start();
   await survivor.process.waitForLog(/has a quorum again after \d+ s/);
   expect(await (await fetch(`${survivor.url}/readyz?verbose`)).text()).not.toMatch(NO_QUORUM);
+});
+
+test("a node that is stopping does not warn that the others have stopped", async () => {
+  await using cluster = await Cluster.start();
+  const leader = await cluster.leader();
+  const [last, other] = await cluster.followers();
+  // A request whose body never arrives keeps the node running after the others.
+  const headers = { "content-length": "1", expect: "100-continue" };
+  const upload = request(`${last.url}/v1/kv/k`, { method: "PUT", headers }).on("error", () => {});
+  await once(upload, "continue");
+  const { process } = last;
+  await Promise.all([last, other, leader].map((node) => node.stop()));
+  expect(process.messages("info")).toContain("stopped");
+  expect(process.messages("warn").filter((line) => NO_QUORUM.test(line))).toEqual([]);
 });

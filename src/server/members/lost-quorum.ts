@@ -3,6 +3,7 @@ import { nodeClock } from "../../lib/clock.nodejs.ts";
 import type { Gate } from "../../service/gate.ts";
 import type { NodeComponents } from "../components.ts";
 import { formatAddress } from "../config/values.ts";
+import type { Context } from "../context.ts";
 import { missingForQuorum } from "./quorum-probe.ts";
 import type { WatchMembersOptions } from "./reachability.ts";
 
@@ -11,8 +12,8 @@ const CHECK_INTERVAL_MS = 1_000;
 const SILENT_ELECTIONS = 2;
 
 /** Probes the voters while no leader is in contact, to tell a lost quorum from a slow election. */
-export function watchQuorum(parts: NodeComponents, gate: Gate, options: WatchMembersOptions): void {
-  const { log, jobs, config, monitoring } = options;
+export function watchQuorum(parts: NodeComponents, gate: Gate, options: Context): void {
+  const { log, jobs, config, monitoring, signal } = options;
   const { id } = parts.self;
   const silenceMs = (): number => parts.opened.node.status().lastContactMs ?? Infinity;
   const isSilent = (): boolean => silenceMs() > SILENT_ELECTIONS * config.electionMs;
@@ -23,6 +24,8 @@ export function watchQuorum(parts: NodeComponents, gate: Gate, options: WatchMem
     const isLost = missing.length > 0 && needsLeader();
     const reason = `there is no quorum: ${id} cannot reach a majority of the voters`;
     gate.lostQuorum = isLost ? reason : null;
+    // When a whole cluster stops, its last node always loses the quorum.
+    if (signal.aborted) return;
     // Members start one after another, so a node that has never had a leader has lost nothing.
     if (isLost && lostAt === null && Number.isFinite(silenceMs())) {
       lostAt = nodeClock.now() - silenceMs();
