@@ -102,6 +102,34 @@ describe.skipIf(browserPath === null)("the console", () => {
     }
   });
 
+  test("marks invisible characters in every preview", async () => {
+    const { browser, url, api } = await start();
+    const preview = "\\ufeffa\\u00a0b\\u200b می\u200cرود end";
+    await api("PUT", "/v1/kv/app/k", { value: "\ufeffa\u00a0b\u200b\r\n\tمی\u200cرود\nend" });
+    const ui = await ConsolePage.open(browser, `${url}/ui#/keys?prefix=app/`);
+    expect(await ui.page.locator("td.preview").textContent()).toBe(preview);
+    await api("DELETE", "/v1/kv/app/k");
+    await ui.go("#/keys?key=app/k&view=history");
+    await ui.shows("The last value", "tr");
+    expect(await ui.page.locator("pre.start").allTextContents()).toEqual([preview, preview]);
+    await capture(ui, "invisible-previews");
+  });
+
+  test("lists a key's changes once in its history, and undoes one from there", async () => {
+    const { browser, url, api } = await start();
+    for (const value of ["1", "2", "3"]) await api("PUT", "/v1/kv/k", { value });
+    await api("POST", "/v1/admin/compact", { revision: 3 });
+    const ui = await ConsolePage.open(browser, `${url}/ui#/keys?key=k`);
+    await ui.shows("updated", ".changes");
+    await ui.page.getByRole("link", { name: "History" }).click();
+    await ui.shows("Version 3", "tr");
+    expect(await ui.page.locator(".changes").count()).toBe(0);
+    await ui.click("Show diff", 'tr:has(a:text-is("Version 3"))');
+    await ui.confirm("Undo from here");
+    await ui.confirm("Enable editing and undo");
+    await expect.poll(async () => (await api("GET", "/v1/kv/k")).value).toBe("2");
+  });
+
   test("continues a key's history past deletes, also if the key is gone", async () => {
     const { browser, url, api } = await start();
     const put = (value, rest = {}) => api("PUT", "/v1/kv/app/db", { value, ...rest });

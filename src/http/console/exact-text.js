@@ -12,7 +12,7 @@ export function revealInvisible(text) {
   return text.replace(/(?![\n\t])[\p{Cc}\u202a-\u202e\u2066-\u2069\ufeff]/gu, symbolOf);
 }
 
-/** Reveals an unchanged line of a diff, by the same rule as the changed ones. */
+/** Reveals a preview or an unchanged line of a diff, by the same rule as the changed lines. */
 export function revealContext(text) {
   return escapeInvisible(text, symbolOf);
 }

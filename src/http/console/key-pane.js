@@ -48,7 +48,7 @@ export function KeyPane() {
             titles=${[`Revision ${withTime(revision)}`, "Current"]} />`
         : item !== undefined && html`<${Views} item=${item} when=${when} />`
     }
-    ${revision === null && html`<${Changes} target=${{ key }} />`}
+    ${revision === null && view !== "history" && html`<${Changes} target=${{ key }} />`}
   `;
 }
 

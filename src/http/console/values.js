@@ -1,7 +1,7 @@
 /** The views of a value: a Kubernetes object, foldable JSON, text and hex. */
 import { html, useMemo, useState } from "./html.js";
 import { hexDump, hexOf, decodeUtf8 } from "./bytes.js";
-import { revealInvisible } from "./exact-text.js";
+import { revealContext, revealInvisible } from "./exact-text.js";
 import { useSlice } from "./hooks.js";
 import { jsonTree } from "./json-tree.js";
 import { kubernetesObject } from "./kubernetes.js";
@@ -24,7 +24,7 @@ export function previewOf({ value }) {
   if (kind !== undefined) return html`<span class="badge">${revealInvisible(kind)}</span>`;
   const text = decodeUtf8(value);
   if (text === null) return `${hexOf(value.slice(0, 8))}${value.length > 8 ? " …" : ""}`;
-  return revealInvisible(excerpt(text, "", PREVIEW_CHARS).replace(/\s+/g, " "));
+  return revealContext(excerpt(text, "", PREVIEW_CHARS).replace(/(?:[ \t]|\r?\n)+/g, " "));
 }
 
 /** The views that fit a value, the best one first: `{ name, title, show }`. */
