@@ -39,8 +39,8 @@ install: $(stamp) ## Install the pinned dependencies if they are missing or outd
 # npm writes the stamp even if it leaves a folder without a Node.js that runs.
 force_without_node = $(shell $(1)/node_modules/.bin/node --version >/dev/null 2>&1 || echo force)
 
-$(stamp): package-lock.json $(call force_without_node,.) | npm
-	@sh dev/install.sh . --fallback
+$(stamp): package-lock.json dev/pinned-node/package-lock.json $(call force_without_node,.) | npm
+	@sh dev/install.sh all
 	@touch $@
 
 npm:
@@ -118,10 +118,9 @@ test-docker: docker $(stamp) ## Kill, partition and replace the containers of a 
 test-e2e: $(stamp) ## Test real processes, the command line, the browser and containers
 	npm run test:e2e
 
-# A package has only one `node` program, so the oldest supported version has its own package.json.
 oldest := dev/oldest-node
 $(oldest)/$(stamp): $(oldest)/package-lock.json $(call force_without_node,$(oldest)) | npm
-	@sh dev/install.sh $(oldest)
+	@sh dev/install.sh oldest
 	@touch $@
 
 slow_client_tests = $(foreach name,cluster examples failover guide locks undo-model,test/client/$(name).%)

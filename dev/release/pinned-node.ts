@@ -1,5 +1,5 @@
 /** A release embeds the running version of Node.js, which must therefore be the pinned one. */
-import about from "../../package.json" with { type: "json" };
+import about from "../pinned-node/package.json" with { type: "json" };
 
 /** Exits if `make install` has fallen back to another version. */
 export function requirePinnedNode(): void {

@@ -78,7 +78,7 @@ export class MakeRun {
   get variables(): readonly string[] {
     const { folder, clientPort, peerPort } = this;
     // Never reinstall packages during a test, even if the lock file is newer.
-    const asInstalled = "--assume-old=package-lock.json";
+    const asInstalled = "--assume-old=node_modules/.package-lock.json";
     const ports = [`CLIENT_PORT=${clientPort}`, `PEER_PORT=${peerPort}`];
     const certs = this.#certs === undefined ? [] : [`CERTS=${this.#certs}`];
     return [asInstalled, `DIR=${folder}`, ...ports, ...certs];

@@ -1,7 +1,15 @@
 /** The package that `npm run build` makes, installed on the oldest Node.js. */
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { promisify } from "node:util";
@@ -170,9 +178,10 @@ describe.skipIf(registryMissing !== null)(
         "build.cjs": `require("picocolors");
           require("fs").mkdirSync("dist");
           require("fs").writeFileSync("dist/small.js", "#!/bin/sh\\necho built");`,
-        "dev/prepare.mjs": readFileSync(join(ROOT, "dev", "prepare.mjs")),
       };
-      mkdirSync(join(repository, "dev"), { recursive: true });
+      for (const path of ["dev/prepare.mjs", "dev/install.sh", "dev/pinned-node"]) {
+        cpSync(join(ROOT, path), join(repository, path), { recursive: true });
+      }
       for (const [name, text] of Object.entries(project)) {
         writeFileSync(join(repository, name), text);
       }
