@@ -8,8 +8,9 @@ import { PROGRAM } from "../../cli/run.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 
 const hasStrace = spawnSync("strace", ["-V"]).error === undefined;
+const MODULE = new URL("../../../src/server/tls/auto-tls.ts", import.meta.url);
 const AUTO_TLS = `
-  import { autoTlsFiles } from "${new URL("../../../src/server/tls/auto-tls.ts", import.meta.url).href}";
+  import { autoTlsFiles } from "${MODULE.href}";
   const config = { name: "n1", autoTls: true, autoTlsDays: 1, clientUrls: [], peerUrls: [] };
   await autoTlsFiles({ config: { ...config, dataDir: process.argv[1] }, log: console });
 `;
