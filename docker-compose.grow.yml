@@ -14,6 +14,7 @@ x-node: &node
 x-environment: &environment
   QUORATE_PEER_LISTEN: 0.0.0.0:5001
   QUORATE_INSECURE: "true"
+  QUORATE_LOG_FORMAT: ${QUORATE_LOG_FORMAT:-pretty}
   QUORATE_JOIN: http://n1:4001,http://n2:4001,http://n3:4001
 
 services:

@@ -16,6 +16,7 @@ x-node: &node
 x-environment: &environment
   # Only this machine can reach the ports. For production, see docs/SECURITY.md.
   QUORATE_INSECURE: "true"
+  QUORATE_LOG_FORMAT: ${QUORATE_LOG_FORMAT:-pretty}
   QUORATE_PEER_LISTEN: 0.0.0.0:5001
   QUORATE_INITIAL_CLUSTER: n1=http://n1:5001,n2=http://n2:5001,n3=http://n3:5001
 

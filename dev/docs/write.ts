@@ -1,9 +1,8 @@
-/** `npm run docs`: updates the generated tables of the manual, and the plots of the benchmarks. */
+/** `npm run docs`: updates the generated tables of the manual, and the plot of the benchmarks. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pagesWithRegions, regenerate, ROOT } from "./generated-regions.ts";
 import { plotOf } from "./ratio-plot.ts";
-import { summaryOf } from "./ratio-summary.ts";
 import { ratiosIn } from "./ratios.ts";
 
 for (const [path, page] of pagesWithRegions()) {
@@ -15,4 +14,3 @@ for (const [path, page] of pagesWithRegions()) {
 
 const ratios = ratiosIn(readFileSync(join(ROOT, "docs/BENCHMARKS.md"), "utf8"));
 writeFileSync(join(ROOT, "docs/images/ratios.svg"), plotOf(ratios));
-writeFileSync(join(ROOT, "docs/images/ratios-summary.svg"), plotOf(summaryOf(ratios)));

@@ -2,14 +2,14 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import about from "../../package.json" with { type: "json" };
 import { threeFreePorts, toolMissing } from "../dev/make-run.ts";
-import { blocksOf, sectionOf, stepsOf, textOf } from "../docs/manual.ts";
+import { blocksOf, comparable, sectionOf, stepsOf, textOf } from "../docs/manual.ts";
 import { Checkout } from "./checkout.ts";
 import { engineMissing } from "./engine.ts";
 import { compose } from "./hosts.ts";
 
 const tool = compose === null ? "Docker Compose" : toolMissing;
 const missing = engineMissing ?? (tool && `${tool} is missing`);
-const BLUE = '{"value":"blue"}';
+const GREEN = '{"value":"green"}';
 
 /** The tests share the cluster, and depend on their order. */
 describe.skipIf(missing !== null)(missing ?? "Docker Compose", { timeout: 900_000 }, () => {
@@ -39,11 +39,14 @@ describe.skipIf(missing !== null)(missing ?? "Docker Compose", { timeout: 900_00
     expect(await checkout.run(up)).toMatch(/The cluster is ready\.$/);
     const steps = stepsOf(blocksOf(readme, "console")[0]);
     expect(steps.map(({ command }) => command)).toContain("make kill-leader");
+    const withAnyLeader = (text) => comparable(text).replace(/^n\d|(?<=127.0.0.1:)\d+/, "");
     for (const { command, output } of steps) {
       const printed = await checkout.outputOf(command);
-      expect(printed.replace(/^n\d/, "n1"), command).toBe(output);
+      expect(withAnyLeader(printed), command).toBe(withAnyLeader(output));
     }
-    expect((await checkout.run(logs)).match(/is elected leader/g).length).toBeGreaterThan(1);
+    const elections = (await checkout.run(logs)).split("\n");
+    expect(elections.length).toBeGreaterThan(1);
+    for (const line of elections) expect(line).toMatch(/INFO: n\d is elected leader for term \d+$/);
   });
 
   test("make up has built one image for all nodes", async () => {
@@ -79,15 +82,15 @@ describe.skipIf(missing !== null)(missing ?? "Docker Compose", { timeout: 900_00
     await checkout.run("make grow; make down");
     expect(await running()).toEqual([]);
     await checkout.run("make up");
-    await expect.poll(() => colorAt(4005)).toBe(BLUE);
+    await expect.poll(() => colorAt(4005)).toBe(GREEN);
     await checkout.run("docker compose stop n1; make shrink");
     expect(await running()).toEqual(["n2", "n3"]);
-    await expect.poll(() => colorAt(4002)).toBe(BLUE);
+    await expect.poll(() => colorAt(4002)).toBe(GREEN);
   });
 
   test("plain Compose finds the data of make up, and make finds its leader", async () => {
     await checkout.run("make down; docker compose up --detach");
-    await expect.poll(() => colorAt(4001)).toBe(BLUE);
+    await expect.poll(() => colorAt(4001)).toBe(GREEN);
     const [killed] = (await checkout.run("make kill-leader")).split(" ");
     expect(await running()).toEqual(["n1", "n2", "n3"].filter((name) => name !== killed));
     expect(killed).toMatch(/^n[123]$/);

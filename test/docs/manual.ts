@@ -28,13 +28,21 @@ export function stepsOf(block: string): { command: string; output: string }[] {
   return [...steps].map(([, command = "", output = ""]) => ({ command, output: output.trim() }));
 }
 
-/** A script that defines `quorate` as the manual does, and runs the commands in another folder. */
+/** A script that runs the commands in a folder, with the checkout's `quorate`. */
 export function withQuorate(folder: string, commands: string): string {
-  const section = sectionOf(textOf("docs/GETTING-STARTED.md"), "Use the command line");
-  return [`cd '${ROOT}'`, blocksOf(section, "sh")[0], `cd '${folder}'`, commands].join("\n");
+  return [`PATH='${ROOT}/dev/bin':$PATH`, `cd '${folder}'`, commands].join("\n");
 }
 
 /** Replaces each RFC 3339 time by a placeholder. */
 export function withoutTimes(text: string): string {
   return text.replace(/\d{4}-\d\d-\d\dT[\d:.]+(Z|[-+][\d:]+)/g, "<time>");
+}
+
+/** JSON fields that depend on time or on elections. */
+const VARYING = ["request_id", "deadline_ms", "leader", "client_url", "term"];
+
+/** Removes what differs between runs, the values of `more` fields, and the CRs of headers. */
+export function comparable(text: string, more: readonly string[] = []): string {
+  const fields = new RegExp(`"(${[...VARYING, ...more].join("|")})":("[^"]*"|\\d+)`, "g");
+  return withoutTimes(text.replace(fields, "$1")).replaceAll("\r", "");
 }

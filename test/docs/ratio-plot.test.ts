@@ -3,22 +3,25 @@ import { expect, test } from "vitest";
 import { tablesOf } from "../../bench/etcd/report.ts";
 import { STAGES } from "../../bench/etcd/scenarios.ts";
 import { plotOf } from "../../dev/docs/ratio-plot.ts";
-import { SUMMARY_ROWS, summaryOf } from "../../dev/docs/ratio-summary.ts";
 import { ratiosIn } from "../../dev/docs/ratios.ts";
-import { textOf } from "./manual.ts";
+import { sectionOf, textOf } from "./manual.ts";
 
 const tableOf = (row: string): string => `|Figure|Ratio|\n|---|--:|\n|${row}|`;
 
-test("the committed plots show the tables of docs/BENCHMARKS.md", () => {
+test("the committed plot shows the tables of docs/BENCHMARKS.md", () => {
   const page = textOf("docs/BENCHMARKS.md");
   const ratios = ratiosIn(page);
   expect(ratios.length).toBeGreaterThanOrEqual([...page.matchAll(/\d to [\d.]+\)/g)].length);
   expect(textOf("docs/images/ratios.svg"), "run: npm run docs").toBe(plotOf(ratios));
-  const summary = plotOf(summaryOf(ratios));
-  expect(textOf("docs/images/ratios-summary.svg"), "run: npm run docs").toBe(summary);
 });
 
-test("the benchmarks give each row of the README's plot once", () => {
+test("each row of the README's table has the figures of a benchmark", () => {
+  const rows = sectionOf(textOf("README.md"), "Performance").match(/\|\d.*/g);
+  expect(rows.length).toBeGreaterThan(3);
+  for (const figures of rows) expect(textOf("docs/BENCHMARKS.md")).toContain(figures);
+});
+
+test("the page has every row that make bench-etcd prints", () => {
   const results = STAGES.flatMap((stage) =>
     stage.scenarios.map((scenario) => {
       const figures = ["cpu", ...Object.keys(scenario.goals)];
@@ -26,9 +29,9 @@ test("the benchmarks give each row of the README's plot once", () => {
       return { stage, scenario, quorate: rounds, etcd: rounds, consul: [] };
     }),
   );
-  const [, diskWear] = textOf("docs/BENCHMARKS.md").split("## Disk wear");
-  const summary = summaryOf(ratiosIn(tablesOf(results) + diskWear));
-  expect(summary.map(({ name }) => name)).toEqual(SUMMARY_ROWS);
+  const [published] = textOf("docs/BENCHMARKS.md").split("## Fault drills");
+  const namesIn = (tables) => ratiosIn(tables).map(({ name }) => name);
+  expect(namesIn(published)).toEqual(namesIn(tablesOf(results)));
 });
 
 test("a table of rates gives ratios of rate and CPU time, but none to Consul", () => {
