@@ -5,6 +5,8 @@
  * - If it has waiters, such as watches, the notification is delayed only under a sustained load.
  * - Otherwise it is always delayed, because the next append may carry the index.
  *
+ * A follower reports its waiters in each acknowledgement, and new ones at the next heartbeat.
+ *
  * The leader does not wait for the follower's acknowledgement, which a distant or slow follower
  * sends long after the others have committed the entry.
  */

@@ -1,6 +1,15 @@
 /**
  * Measures whether the leader's links make writes time out. Slow disks also delay commits, so the
- * transport must confirm that the bytes wait in the network.
+ * transport must confirm that the bytes wait in the network. Writes are late in two cases:
+ *
+ * - An entry has waited a request timeout for its commit, and further writes arrive. The time that
+ *   the largest entry needs on a sufficient link is added, so a single write causes no election.
+ * - Forwarded writes keep arriving slowly. The leader times large ones itself. Small ones share a
+ *   stream whose congestion the follower reports. A slow minority does not count, because the slow
+ *   links may be its own.
+ *
+ * While its followers report congestion, a leader refuses takeovers, which could go to another slow
+ * member.
  */
 import { must } from "../../lib/assert.ts";
 import { timeoutsFor } from "../../lib/timeouts.ts";

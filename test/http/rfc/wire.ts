@@ -1,23 +1,7 @@
 /**
  * Sends requests exactly as they are written, and checks the rules for every response.
  *
- * These are the reasons for the deviations that `docs/API.md` lists:
- * - 9112 §9.6: A client that half-closes looks like one that has left, whose watch or place in a
- *   lock's queue must end. etcd cancels the request too.
- * - 9112 §9.8: A client that does not read must not delay the close.
- * - 9112 §5, §6.3: The client would take a 400 for the response to an earlier write.
- * - 9112 §3.2: Proxies send a malformed or repeated `Host`.
- * - 9112 §3: Node.js has one limit for the URL and the headers.
- * - 9110 §7.8: Node.js takes the input after `Upgrade` for the new protocol, although a node never
- *   switches. A node can recover that input, except in the first read of a connection.
- * - 9110 §9.3.2: The method of a request that cannot be parsed is unknown, and the connection
- *   closes.
- * - 9110 §7.4: A proxy may have terminated TLS.
- * - 9110 §5.6.4: No supported charset needs an escape.
- * - 9110 §8.8.3, §9.3.4: The ETag names a revision, for the next conditional write.
- * - 9110 §13.1: A condition compares one revision of one key. The gateway behaves like etcd's.
- * - 9110 §13.2.1: Reads and writes report a failed condition alike.
- * - 9110 §14.4: `POST` stores a value as `PUT` does.
+ * `docs/API.md` lists the deviations and their reasons.
  */
 import { once } from "node:events";
 import { buffer } from "node:stream/consumers";

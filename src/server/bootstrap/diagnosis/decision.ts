@@ -23,7 +23,7 @@ export interface NodeFacts {
   readonly isEtcd: boolean;
 }
 
-/** docs/MEMBERS.md#how-a-node-starts has the table of these actions. */
+/** docs/MEMBERS.md#how-a-node-starts has a row for each of these actions. */
 export type Action =
   | "start"
   | "start-over"
