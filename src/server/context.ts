@@ -27,7 +27,7 @@ import { openSignedTokens } from "./signed-tokens.ts";
 export interface StartOptions {
   readonly config: Config;
   readonly log: Log;
-  /** Fires when the node is told to stop, which also aborts its startup. */
+  /** Aborted on a shutdown signal. If startup is still in progress, it is cancelled. */
   readonly signal: AbortSignal;
 }
 
