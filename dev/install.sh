@@ -56,7 +56,7 @@ use_machine_node() {
 install_node() {
   pinned=$(node --print 'require("./dev/pinned-node/package.json").devDependencies.node')
   [ "$("$bin/node" --version 2>/dev/null)" != "v$pinned" ] || return 0
-  echo "installing Node.js $pinned…"
+  echo "installing Node.js ${pinned}…"
   # `npm install` keeps a folder whose name starts with a dot.
   mkdir -p "$bin" node_modules/.pinned-node
   cp dev/pinned-node/package*.json node_modules/.pinned-node
