@@ -3,11 +3,16 @@ import { closeSync, fsyncSync, mkdirSync, openSync, type PathLike } from "node:f
 import { open } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 
-/** Syncs a directory, so that files created or renamed in it survive a power failure. */
+/**
+ * Syncs a directory, so that files created or renamed in it survive a power failure. Does nothing
+ * if the file system has no such sync.
+ */
 export async function syncDirectory(path: PathLike): Promise<void> {
   const directory = await open(path, "r");
   try {
     await directory.sync();
+  } catch (error) {
+    if (!isUnsupportedSync(error)) throw error;
   } finally {
     await directory.close();
   }

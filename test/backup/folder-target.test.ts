@@ -8,8 +8,10 @@ import {
   utimesSync,
   writeFileSync,
 } from "node:fs";
+import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { Readable } from "node:stream";
+import { text } from "node:stream/consumers";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { FolderTarget } from "../../src/backup/targets/folder-target.ts";
 import { backupName } from "../../src/backup/targets/target.ts";
@@ -54,6 +56,22 @@ test("a crashed node's unfinished backup file is removed", async () => {
   const name = backupName("abcd", 1_000);
   await new FolderTarget(folder).write(name, Readable.from(["all"]), new AbortController().signal);
   expect(readdirSync(folder)).toEqual([name]);
+});
+
+test("a write works where folders cannot be synced, but fails if the sync fails", async () => {
+  const folder = temporaryFolder();
+  const handle = await open(folder);
+  await handle.close();
+  const sync = vi.spyOn(Object.getPrototypeOf(handle), "sync");
+  onTestFinished(() => sync.mockRestore());
+  const target = new FolderTarget(folder);
+  const writeWith = (code: string) => {
+    sync.mockRejectedValue(Object.assign(new Error(code), { code }));
+    return target.write("archive/part", Readable.from(["all"]), new AbortController().signal);
+  };
+  await writeWith("EINVAL");
+  expect(await text(await target.read("archive/part"))).toBe("all");
+  await expect(writeWith("EIO")).rejects.toThrow("EIO");
 });
 
 test("a listing skips a backup that another node removes concurrently", async () => {

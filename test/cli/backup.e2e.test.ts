@@ -10,6 +10,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 import { contentOf } from "../service/backup-helpers.ts";
 import { keyFor } from "../service/lab.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { preloading } from "./folders/pull-control.ts";
 import { inProcess } from "./in-process.ts";
 import { PROGRAM, printed, quorate } from "./run.ts";
 import { UNREACHABLE_URL, CliFixture } from "./fixture.ts";
@@ -32,6 +33,15 @@ test("etcd-snapshot refuses to write its file and its report to one stream", asy
 });
 
 describe("backup", () => {
+  test("works where folders cannot be synced, but fails if the sync fails", async () => {
+    const file = join(temporaryFolder(), "monday.backup");
+    const backUpWith = (code: string) =>
+      fixture.run(["backup", file], preloading("fake-folder-sync.ts", { TEST_SYNC_ERROR: code }));
+    expect(await backUpWith("EINVAL")).toMatchObject({ code: 0, stderr: "" });
+    expect(await quorate(["inspect", file])).toMatchObject({ code: 0 });
+    expect(await backUpWith("EIO")).toMatchObject({ code: 3 });
+  });
+
   test("prints JSON in a pipe, and writes a file that only its owner can read", async () => {
     const folder = temporaryFolder();
     const file = join(folder, "monday.backup");

@@ -1,10 +1,9 @@
 /** A folder on disk, whose entries are addressed by their names. See `names.ts`. */
 import { Buffer } from "node:buffer";
 import { closeSync, constants, lstatSync, openSync, readdirSync, readSync } from "node:fs";
-import type { PathLike, Stats } from "node:fs";
+import type { Stats } from "node:fs";
 import { getSystemErrorMessage } from "node:util";
 import { textToByteString } from "../../lib/buffer.nodejs.ts";
-import { isUnsupportedSync, syncDirectory } from "../../lib/files.nodejs.ts";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { displayValue } from "../output.ts";
@@ -102,15 +101,6 @@ export function readWholeFile(path: Buffer, size: number): Buffer | null {
     return length === size ? bytes.subarray(0, size) : null;
   } finally {
     closeSync(file);
-  }
-}
-
-/** Syncs a folder, unless its file system cannot do that. */
-export async function syncFolder(path: PathLike): Promise<void> {
-  try {
-    await syncDirectory(path);
-  } catch (error) {
-    if (!isUnsupportedSync(error)) throw error;
   }
 }
 

@@ -3,8 +3,9 @@ import { accessSync, constants, mkdirSync, renameSync, rmdirSync, unlinkSync } f
 import { dirname, resolve } from "node:path";
 import { must } from "../../lib/assert.ts";
 import { byteStringToText } from "../../lib/buffer.nodejs.ts";
+import { syncDirectory } from "../../lib/files.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { type Folder, parentOf, syncFolder } from "./folder.ts";
+import { type Folder, parentOf } from "./folder.ts";
 import { isFolderName } from "./names.ts";
 import type { PlannedEntry, PullPlan, Write } from "./pull-plan.ts";
 import { removeLeftover, Staging, type StagingOptions } from "./staging.ts";
@@ -70,7 +71,7 @@ async function createRoot(folder: Folder): Promise<void> {
     const first = mkdirSync(byteStringToText(folder.root), { recursive: true });
     if (first === undefined) return;
     for (let path = root; path.length >= resolve(first).length; path = dirname(path)) {
-      await syncFolder(dirname(path));
+      await syncDirectory(dirname(path));
     }
   } catch (error) {
     throw folder.failure("create", "", error);
@@ -118,7 +119,7 @@ async function syncParents(folder: Folder, plan: PullPlan): Promise<void> {
   for (const { name } of plan.removals) parents.add(parentOf(name));
   for (const { name } of plan.removals) parents.delete(name);
   for (const parent of parents) {
-    await syncFolder(folder.pathOf(parent)).catch((error: unknown) => {
+    await syncDirectory(folder.pathOf(parent)).catch((error: unknown) => {
       throw folder.failure("sync", parent, error);
     });
   }

@@ -1,9 +1,10 @@
 /** The program of a pull, and the file that says that it has yet to succeed. */
 import { rm, writeFile } from "node:fs/promises";
+import { syncDirectory } from "../../lib/files.nodejs.ts";
 import { EXIT } from "../exit.ts";
 import { runProgram } from "../child/run-program.ts";
 import type { Session } from "../session.ts";
-import { type Folder, syncFolder } from "./folder.ts";
+import type { Folder } from "./folder.ts";
 
 const PENDING = ".quorate-pending";
 
@@ -27,7 +28,7 @@ export class Reload {
     try {
       // The exclusive flag never follows a link.
       if (!this.#isPending) await writeFile(this.#folder.pathOf(PENDING), "", { flag: "wx" });
-      await syncFolder(this.#folder.pathOf(""));
+      await syncDirectory(this.#folder.pathOf(""));
     } catch (error) {
       throw this.#folder.failure("write", PENDING, error);
     }
@@ -44,7 +45,7 @@ export class Reload {
     this.#hasMarked = false;
     try {
       await rm(this.#folder.pathOf(PENDING), { force: true });
-      await syncFolder(this.#folder.pathOf(""));
+      await syncDirectory(this.#folder.pathOf(""));
     } catch (error) {
       warn(`${this.#folder.failure("delete", PENDING, error).message}; the program may run again`);
     }
