@@ -4,7 +4,12 @@ import type { DescMessage } from "@bufbuild/protobuf";
 import type { Traffic } from "../../net/grpc/call.ts";
 import type { RpcCaller, RpcTransport } from "../../net/grpc/rpc.ts";
 import { Code, type RpcError } from "../../net/grpc/status.ts";
-import { abortResponse, allowIdle, onResponseClosed } from "../../net/listener/client.ts";
+import {
+  abortResponse,
+  allowIdle,
+  onAbandoned,
+  onResponseClosed,
+} from "../../net/listener/client.ts";
 import { TOKEN_CHALLENGE } from "../../net/listener/http-message.ts";
 import {
   UNRESERVED_BYTES_MAX,
@@ -92,6 +97,8 @@ export class JsonTransport implements RpcTransport {
     served.stats.started += 1;
     this.call.start();
     onResponseClosed(response, () => this.#onClose());
+    // An abandoned `Lock` or `Campaign` must stop before it takes over the key of its retry.
+    onAbandoned(response, () => this.#onClose());
     // Besides watches and locks, any call can wait for long until its password is checked.
     allowIdle(response, () => this.abort());
   }

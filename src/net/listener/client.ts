@@ -67,6 +67,19 @@ export function onResponseClosed(response: ServerResponse, run: () => void): voi
     response.on("close", Client.of(response.req.socket).onDisconnect(run));
 }
 
+/**
+ * Calls `run` if the client ends its input before the response has begun. No response can follow,
+ * but the connection closes only some iterations of the event loop later.
+ */
+export function onAbandoned(response: ServerResponse, run: () => void): void {
+  const { socket } = response.req;
+  const onEnd = (): void => {
+    if (!response.headersSent) run();
+  };
+  socket.on("end", onEnd);
+  response.on("close", () => socket.off("end", onEnd));
+}
+
 /** Closes the connection, even if the response still waits behind an earlier one. */
 export function abortResponse(response: ServerResponse): void {
   if (response.socket === null) response.req.socket.destroy();

@@ -1,4 +1,5 @@
 /** A failed `Lock` or `Campaign` leaves no key, and never deletes that of a call that succeeded. */
+import { once } from "node:events";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { Election } from "../../../src/etcd/proto/election_pb.ts";
 import { Lease } from "../../../src/etcd/proto/etcd_pb.ts";
@@ -12,6 +13,7 @@ import { RpcClient } from "./rpc-client.ts";
 const name = Buffer.from("job");
 const KEY = "job/2";
 const OK = { code: Code.ok };
+const PATHS = { Lock: "/v3/lock/lock", Campaign: "/v3/election/campaign" };
 
 /** Lease 1 holds the lock, and `wait` starts a call with lease 2. */
 async function start(method) {
@@ -44,7 +46,7 @@ async function start(method) {
   };
   const unlock = () => client.call(Lock.method.unlock, { key: Buffer.from("job/1") });
   const hasKey = () => service.locks.queues.has(KEY);
-  return { client, service, wait, cancel, cancelLate, unlock, hasKey };
+  return { site, client, service, wait, cancel, cancelLate, unlock, hasKey };
 }
 
 describe.each([Lock.method.lock, Election.method.campaign])("$name", (method) => {
@@ -101,6 +103,31 @@ describe.each([Lock.method.lock, Election.method.campaign])("$name", (method) =>
     resumed.resolve();
     await abandoned.written;
     // Any further write of the cancelled call is ordered before this one.
+    await client.call(Lease.method.leaseGrant, { ID: 3n, TTL: 600n });
+    expect(service.revision).toBe(revision);
+    await unlock();
+    expect(await retry.ended()).toMatchObject(OK);
+  });
+
+  test("a gateway call spares its retry from the moment that its input ends", async () => {
+    const { site, client, service, wait, unlock } = await start(method);
+    const retry = await wait();
+    const { revision } = service;
+    const arrived = once(site.site.app.server, "request");
+    const abandoned = site.request("POST", PATHS[method.name]);
+    const released = Promise.withResolvers<void>();
+    // The first write returns after the socket's `end`, but before its `close`.
+    vi.spyOn(service, "write").mockImplementationOnce(async (command, call) => {
+      call.scope.whenReleased(released.resolve);
+      const result = await service.write(command, call);
+      const [{ socket }] = await arrived;
+      abandoned.socket.end();
+      await once(socket, "end");
+      return result;
+    });
+    abandoned.end(JSON.stringify({ name: name.toString("base64"), lease: 2 }));
+    await released.promise;
+    // Any further write of the abandoned call is ordered before this one.
     await client.call(Lease.method.leaseGrant, { ID: 3n, TTL: 600n });
     expect(service.revision).toBe(revision);
     await unlock();
