@@ -56,6 +56,15 @@ test("a fast member replaces an upload that hangs after slow ones", async () => 
   expect(await pass(5)).toBeLessThan(LAG_INTERVALS_MAX);
 });
 
+test("a fast member takes over soon after its own link has stopped hanging", async () => {
+  const { setSpeeds, pass } = await start();
+  setSpeeds([0.1, 0.1, 0]);
+  await pass(20);
+  setSpeeds([0.1, 0.1, 50]);
+  await pass(12);
+  expect(await pass(5)).toBeLessThan(LAG_INTERVALS_MAX);
+});
+
 test("a fast member takes over a backlog that a slow one would drain", async () => {
   const { run, setSpeeds, pass } = await start();
   run.failAll("down");

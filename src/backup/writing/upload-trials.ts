@@ -21,7 +21,10 @@ const FIRST_TRIAL_SHARE = 1 / 16;
 const TRIAL = { intervals: 1 / 4, roundTrips: 4 };
 /** The pause after a trial, as a multiple of its duration. It limits the cost on a shared link. */
 const PAUSE_FACTOR = 12;
-/** A long trial may have met a fault that has ended, so its pause grows more slowly. */
+/**
+ * A long trial may have met a fault that has ended. So the pause exceeds this many intervals only
+ * by a multiple of the shorter of the last two trials.
+ */
 const LONG_PAUSE = { intervals: 8, factor: 2 };
 /** The pause also ends when the archive has grown by this many times the trial's size. */
 const BYTES_PER_TRIAL = 24;
@@ -45,6 +48,8 @@ interface Trial {
   readonly bytesPerMs: number;
   readonly endedAt: number;
   readonly ms: number;
+  /** The duration of the trial before it, or zero. */
+  readonly previousMs: number;
 }
 
 export class UploadTrials {
@@ -96,7 +101,8 @@ export class UploadTrials {
       storedBytes = bytes;
     } finally {
       const ms = Math.max(1, clock.now() - startedAt);
-      this.#last = { from, bytes, bytesPerMs: storedBytes / ms, endedAt: clock.now(), ms };
+      const times = { endedAt: clock.now(), ms, previousMs: this.#last?.ms ?? 0 };
+      this.#last = { from, bytes, bytesPerMs: storedBytes / ms, ...times };
     }
     // Only the progress of a peer ends the wait.
     this.#wait &&= { ...this.#wait, until: Math.max(this.#wait.until, to.index + 1) };
@@ -131,7 +137,8 @@ export class UploadTrials {
     if (trial === null) return null;
     const ageMs = clock.now() - trial.endedAt;
     if (ageMs < settings.partMs) return trial;
-    const longMs = LONG_PAUSE.intervals * settings.partMs + LONG_PAUSE.factor * trial.ms;
+    const shorterMs = Math.min(trial.ms, trial.previousMs);
+    const longMs = LONG_PAUSE.intervals * settings.partMs + LONG_PAUSE.factor * shorterMs;
     const isPaidFor =
       end.generation !== trial.from.generation ||
       memoryBetween(trial.from, end) >= BYTES_PER_TRIAL * trial.bytes;
