@@ -1,4 +1,5 @@
 /** Runs in which all disks or all processes are slow for a long time, and leaders die meanwhile. */
+import type { Core } from "../../../src/core/raft/core.ts";
 import { assert, must } from "../../../src/lib/assert.ts";
 import type { Prng } from "../../support/prng.ts";
 import type { EventQueue } from "./events.ts";
@@ -22,6 +23,8 @@ const COMMIT_STEPS = 5;
 const ELECTION_STEPS = 20;
 const START_STEPS = 40;
 const STEADY_STEPS = 12;
+/** The response to a probe waits for the running sync, and then for its own. */
+const PROBE_STEPS = 2;
 /** How long a slow process runs between two pauses. */
 const RUN_MS = 15;
 /** All processes become slow within this time. One that stayed fast would rightly take over. */
@@ -131,11 +134,19 @@ export class SlowHardware {
 
   private async expectReadsWithoutDisks(): Promise<void> {
     const { nodes, events, runWhile } = this.deps;
-    const { committed } = coreOf(must(leaderOf(nodes), "there is no leader")).log;
-    const isBehind = () => nodes.some((node) => coreOf(node).log.applied < committed);
-    const deadline = events.now + 2 * ELECTION_MS;
-    await runWhile(() => isBehind() && events.now < deadline);
-    assert(!isBehind(), "a follower's reads wait for its disk");
+    const leader = coreOf(must(leaderOf(nodes), "there is no leader"));
+    const { committed } = leader.log;
+    const startedAt = events.now;
+    const probed = new Set<SimNode>();
+    await runWhile(() => {
+      const behind = nodes.filter((node) => coreOf(node).log.applied < committed);
+      for (const node of behind) {
+        if (hasAppliedProbe(leader, node)) probed.add(node);
+        const limitMs = 2 * ELECTION_MS + (probed.has(node) ? PROBE_STEPS * this.stepMs : 0);
+        assert(events.now <= startedAt + limitMs, "a follower's reads wait for its disk");
+      }
+      return behind.length > 0;
+    });
   }
 
   /** A leader must commit an entry that no log has yet. */
@@ -154,4 +165,10 @@ export class SlowHardware {
     const until = events.now + steps * this.stepMs;
     return runWhile(() => events.now < until);
   }
+}
+
+/** Such a follower gets further entries only when its disk has acknowledged the probe. */
+function hasAppliedProbe({ role }: Core, node: SimNode): boolean {
+  const progress = role.kind === "leader" ? role.progress.get(node.id) : undefined;
+  return progress?.mode === "probe" && coreOf(node).log.applied >= progress.nextIndex - 1;
 }
