@@ -290,6 +290,8 @@ export class SimCluster {
     await new Liveness(deps).run();
     this.troubles.end();
     if (!deps.random.chance(RECOVERED_VOTER_PERCENT)) return;
+    // A slow sync outlasts its fault, and its node is not healthy until then.
+    await this.runWhile(() => nodes.some(({ diskFaults }) => events.now < diskFaults.slowUntil));
     await this.runUntilProgress();
     await new Liveness(deps).runWithRecoveredVoter();
     this.troubles.end();

@@ -30,6 +30,8 @@ export class DiskFaults {
   failing: "write" | "read" | null = null;
   /** The time that a slow disk adds to each operation that syncs. */
   extraSyncMs = () => 0;
+  /** When the last operation with such a delay ends. */
+  slowUntil = 0;
   private readonly held: (() => void)[] = [];
   /** The operations of `withoutFaults`, or null outside of it. */
   private immediate: CompleteOperation[] | null = null;
@@ -45,7 +47,9 @@ export class DiskFaults {
     const { generation, leads: wasLeader } = user;
     const slow = random.chance(options.slowDiskPercent);
     const ms = random.between(0, slow ? options.diskMaxMs * 20 : options.diskMaxMs);
-    events.after(kind === "read" ? ms : ms + this.extraSyncMs(), () => {
+    const extraMs = kind === "read" ? 0 : this.extraSyncMs();
+    if (extraMs > 0) this.slowUntil = Math.max(this.slowUntil, events.now + ms + extraMs);
+    events.after(ms + extraMs, () => {
       if (generation !== user.generation) return;
       if (this.failing === (kind === "read" ? "read" : "write")) return user.failDisk(complete);
       const finish = () =>
