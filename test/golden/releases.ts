@@ -17,6 +17,7 @@ export const RELEASES = [
   { version: "0.8.0", commit: "99df54a", format: 5, readBytesMax: 16 * MIB },
   { version: "0.9.0", commit: "3ce8144", format: 5, readBytesMax: 16 * MIB },
   { version: "0.10.0", commit: "e443a83", format: 5, readBytesMax: 16 * MIB },
+  { version: "0.11.0", commit: "68ac77e", format: 5, readBytesMax: 16 * MIB },
 ] as const;
 
 export interface Recorded {
