@@ -5,14 +5,33 @@
  * applies them at most once. The client does not track the leader, as every node forwards writes.
  */
 import { randomUUID } from "node:crypto";
+import { optional, validateInteger, validateOptions, validateTimeout } from "./arguments.ts";
+import {
+  attemptTimes,
+  isPendingAfter,
+  keepSlowAttempt,
+  latestStartOf,
+  type PendingCall,
+  WRITE_RETRY_MAX_MS,
+} from "./attempts.ts";
+import type { Call, CallOptions, InternalCallOptions, Lane } from "./call.ts";
+import { closedError, combineFailures, queueTimeoutError, timeoutError } from "./call-failures.ts";
 import { now } from "./clock.ts";
-import { type Endpoint, parseEndpoint, type Identity, withScheme } from "./endpoint.ts";
-import { badResponseError, isTransient, type Outcome, QuorateError } from "./error.ts";
-import { checkedHeaders } from "./headers.ts";
+import { ConnectionQueue } from "./connection-queue.ts";
+import {
+  type Endpoint,
+  type Identity,
+  parseEndpoint,
+  parseEndpoints,
+  validateIdentity,
+} from "./endpoint.ts";
+import { badResponseError, isTransient, QuorateError } from "./error.ts";
 import { HttpClient, type HttpRequest, type HttpResponse, type HttpStream } from "./http-client.ts";
 import { LinkedController } from "./linked-controller.ts";
-import { backoffMs, pause, RetryBudget } from "./retries.ts";
+import { backoffMs, pauseWhileOpen, RetryBudget } from "./retries.ts";
 import type { TlsOptions } from "./tls-options.ts";
+
+export type { Call, CallOptions } from "./call.ts";
 
 export interface CallerOptions extends TlsOptions, Identity {
   /** The client URLs of nodes. */
@@ -20,50 +39,15 @@ export interface CallerOptions extends TlsOptions, Identity {
   readonly headers?: Readonly<Record<string, string>> | undefined;
   /** The timeout of a request, including all retries. */
   readonly timeoutMs: number;
+  /** The limit on the connections of each lane to each node. */
+  readonly maxConnections?: number | undefined;
 }
 
-/** Options of every call. */
-export interface CallOptions {
-  /** Overrides the client's timeout for this request, including retries. At most five minutes. */
-  readonly timeoutMs?: number | undefined;
-  /** Aborts the request, which rejects with the signal's reason. A write may still be applied. */
-  readonly signal?: AbortSignal | undefined;
-}
-
-/** The options of a renewal, which does no harm if it arrives twice or late. */
-export interface RenewalCallOptions extends CallOptions {
-  /** After this long without a response, another attempt starts beside the first. */
-  readonly hedgeMs?: number;
-}
-
-/** A request with its retry policy. */
-export interface Call extends HttpRequest {
-  /**
-   * `read`: changes nothing. `write`: gets an idempotency key. `idempotent`: has the same effect
-   * when it is done twice, such as a renewal. `once`: must not reach a node twice.
-   */
-  readonly kind: "read" | "write" | "idempotent" | "once";
-  /** How long the node may block before it responds, as for a lock. Extends the timeout. */
-  readonly waitMs?: number;
-}
-
-/** The minimum wait for an attempt before the next. Normally that is half of the remaining time. */
-const ATTEMPT_MIN_MS = 1_000;
-/**
- * The minimum time left for a retry. A retry that times out would turn a definite rejection into an
- * unknown outcome.
- */
-const RETRY_MIN_MS = 100;
+const MAX_CONNECTIONS_DEFAULT = 64;
 /** The longest timeout that a node accepts. */
 const SERVER_TIMEOUT_MAX_MS = 60_000;
-const TIMEOUT_MAX_MS = 300_000;
-/**
- * How long a write is retried after an attempt with an unknown outcome. This is half of the minimum
- * time for which the cluster retains idempotency keys.
- */
-export const WRITE_RETRY_MAX_MS = 30_000;
-/** The maximum wait for one write attempt, which leaves time for a retry. */
-const WRITE_ATTEMPT_MAX_MS = WRITE_RETRY_MAX_MS / 2;
+/** The longest backoff of a release as a fraction of its timeout, so that it tries until the end. */
+const RELEASE_BACKOFF_SHARE = 1 / 10;
 
 /** While a node has not responded to a request for this long, new requests go to the next one. */
 const SILENCE_MS = 500;
@@ -76,21 +60,7 @@ const NODE_FAILURES = new Set([
   "NOT_READY",
 ]);
 
-/** A call that has no response yet. */
-interface PendingCall<Body = unknown> {
-  readonly call: Call;
-  /** The deadline of the call, by `now()`. */
-  endsAt: number;
-  /** The minimum remaining time for starting a retry. */
-  readonly retryMinMs: number;
-  readonly hedgeMs: number | undefined;
-  readonly signal: AbortSignal;
-  readonly failures: QuorateError[];
-  /** Attempts that continue beside later ones. On a slow cluster, the first one ends first. */
-  readonly slow: Promise<unknown>[];
-  /** Ends the call with the result of a slow attempt. */
-  readonly late: { resolve(body: Body): void; reject(error: QuorateError): void };
-}
+type Waiter = Pick<PendingCall, "endsAt" | "timeoutMs" | "failures"> & Pick<CallOptions, "signal">;
 
 type AttemptResult<Body> =
   | { readonly kind: "succeeded"; readonly body: Body }
@@ -104,24 +74,24 @@ export class Caller {
   readonly #http: HttpClient;
   readonly #budget = new RetryBudget();
   readonly #closing = new AbortController();
+  readonly #maxConnections: number;
+  readonly #lanes = new Map<Lane, ConnectionQueue>();
+  /** The queues of `callOne`, by origin. */
+  readonly #nodeQueues = new Map<string, ConnectionQueue>();
   /** The index of the endpoint that gets the next request. */
   #turn = 0;
   #isProbing = false;
 
   /** Throws TypeError if an option is invalid. */
   constructor(options: CallerOptions) {
-    const { endpoints, headers, timeoutMs, user, password, token, ...tls } = options;
+    const { user, password, token, maxConnections = MAX_CONNECTIONS_DEFAULT } = options;
     this.#options = options;
-    this.#identity = { user, password, token };
-    const extra = checkedHeaders(headers);
-    const scheme = tls.ca === undefined && tls.cert === undefined ? "http" : "https";
-    this.#endpoints = endpoints.map((url) => {
-      const endpoint = parseEndpoint(withScheme(url, scheme), this.#identity);
-      return { ...endpoint, headers: { ...extra, ...endpoint.headers } };
-    });
-    if (endpoints.length === 0) throw new TypeError("at least one endpoint is required");
-    this.#timeoutMs = checkedTimeout(timeoutMs);
-    this.#http = new HttpClient(tls, this.#timeoutMs);
+    this.#identity = validateIdentity({ user, password, token });
+    const scheme = options.ca === undefined && options.cert === undefined ? "http" : "https";
+    this.#endpoints = parseEndpoints(options, { scheme, identity: this.#identity });
+    this.#timeoutMs = validateTimeout("timeoutMs", options.timeoutMs);
+    this.#maxConnections = validateInteger("maxConnections", maxConnections, 1);
+    this.#http = new HttpClient(options, this.#timeoutMs);
   }
 
   /** The endpoint URLs, without credentials. */
@@ -138,25 +108,29 @@ export class Caller {
     return this.#closing.signal;
   }
 
+  /** If this is true, unreachable endpoints mean an outage, and not a wrong URL. */
+  get hasReachedNode(): boolean {
+    return this.#http.hasConnected;
+  }
+
   /**
    * Sends a request with retries, and returns the JSON response. Rejects with QuorateError, whose
    * outcome is `unknown` if an attempt may have been applied and no later attempt ruled that out.
    */
-  async call<Body>(call: Call, options: RenewalCallOptions = {}): Promise<Body> {
-    const { timeoutMs = this.#timeoutMs, signal, hedgeMs } = options;
-    signal?.throwIfAborted();
-    if (this.#closing.signal.aborted) throw closedError("not_applied");
+  async call<Body>(call: Call, options: InternalCallOptions = {}): Promise<Body> {
+    const timeoutMs = this.#begin(options);
     const key = call.kind === "write" ? { "idempotency-key": randomUUID() } : {};
-    const endsAt = now() + checkedTimeout(timeoutMs) + (call.waitMs ?? 0);
-    const attempts = new LinkedController(signal);
+    const attempts = new LinkedController(options.signal);
     const late = Promise.withResolvers<Body>();
     const pending: PendingCall<Body> = {
       call: { ...call, headers: { ...call.headers, ...key } },
-      endsAt,
-      retryMinMs: Math.min(RETRY_MIN_MS, timeoutMs / 10),
-      hedgeMs,
+      lane: options.connectionLane ?? "ordinary",
+      timeoutMs,
+      endsAt: now() + timeoutMs + (call.waitMs ?? 0),
+      hedgeMs: options.hedgeMs,
       signal: attempts.signal,
       failures: [],
+      unreachable: new Set(),
       slow: [],
       late,
     };
@@ -169,31 +143,80 @@ export class Caller {
     }
   }
 
+  /** Throws if the options are invalid, or if the call must not start. Returns its timeout. */
+  #begin(options: CallOptions): number {
+    validateOptions(options);
+    const timeoutMs = optional(validateTimeout, "timeoutMs", options.timeoutMs) ?? this.#timeoutMs;
+    options.signal?.throwIfAborted();
+    if (this.#closing.signal.aborted) throw closedError("not_applied");
+    return timeoutMs;
+  }
+
   async #sendWithRetries<Body>(pending: PendingCall<Body>): Promise<Body> {
     const { call, signal, failures } = pending;
     for (;;) {
-      const turn = this.#turn;
+      const queue = this.#queueOf(pending);
+      const turn =
+        queue === null ? this.#turn : (queue.take() ?? (await this.#wait(queue, pending)));
+      if (turn === null || this.#closing.signal.aborted) {
+        failures.push(this.#unsentError());
+        break;
+      }
       const retriesEndAt = call.kind === "write" ? now() + WRITE_RETRY_MAX_MS : pending.endsAt;
-      const result = await this.#attemptUntilSlow(pending);
+      const result = await this.#attemptUntilSlow(pending, turn, queue);
       if (result.kind === "succeeded") return result.body;
       const { error } = result;
       if (error.outcome === "unknown") pending.endsAt = Math.min(pending.endsAt, retriesEndAt);
+      if (error.code === "UNREACHABLE") pending.unreachable.add(turn);
+      else pending.unreachable.clear();
       if (isTransient(error)) this.#failOver(turn);
-      if (result.kind === "slow") continue;
-      const shouldRetry = await this.#backOff(pending, error);
-      if (shouldRetry) continue;
-      // A slow attempt may still succeed, and end the call first.
-      if (isTransient(error)) await Promise.all(pending.slow);
-      signal.throwIfAborted();
-      throw combineFailures(failures, call);
+      if (result.kind === "failed" && !(await this.#backOff(pending, error))) break;
     }
+    // A slow attempt may still succeed, and end the call first.
+    if (failures.slice(-1).every(isTransient)) await Promise.all(pending.slow);
+    signal.throwIfAborted();
+    throw combineFailures(failures, call);
+  }
+
+  /** Returns null if the next attempt does not wait for a connection. */
+  #queueOf({ lane, slow }: PendingCall): ConnectionQueue | null {
+    // Connections that hang could fill the lane, and the locks would expire behind them.
+    if (lane === "unlimited" || (lane === "upkeep" && slow.length > 0)) return null;
+    const queue =
+      this.#lanes.get(lane) ?? new ConnectionQueue(this.#maxConnections, () => this.#turn);
+    this.#lanes.set(lane, queue);
+    return queue;
+  }
+
+  /** Returns the index of the endpoint, or null if the call ends before a connection is free. */
+  async #wait(queue: ConnectionQueue, waiter: Waiter): Promise<number | null> {
+    const waiting = new LinkedController(this.#closing.signal, waiter.signal);
+    const timer = setTimeout(() => waiting.abort(), Math.max(0, latestStartOf(waiter) - now()));
+    const turn = await queue.wait(waiting.signal, waiter.failures.length > 0);
+    clearTimeout(timer);
+    waiting.unlink();
+    // The timer is late if the event loop is busy, or after a suspend.
+    if (turn === null || now() < latestStartOf(waiter)) return turn;
+    queue.release(turn);
+    return null;
+  }
+
+  #unsentError(): QuorateError {
+    const isClosed = this.#closing.signal.aborted;
+    return isClosed ? closedError("not_applied") : queueTimeoutError(this.#maxConnections);
   }
 
   /** Waits until an attempt ends, or until it is slow and another may start beside it. */
-  async #attemptUntilSlow<Body>(pending: PendingCall<Body>): Promise<AttemptResult<Body>> {
-    const endpoint = this.#current;
+  async #attemptUntilSlow<Body>(
+    pending: PendingCall<Body>,
+    turn: number,
+    queue: ConnectionQueue | null,
+  ): Promise<AttemptResult<Body>> {
+    const endpoint = this.#endpointOf(turn);
     const { timeoutMs, hedgeMs } = attemptTimes(pending);
-    const attempt = this.#attempt(pending, timeoutMs).then(parseJsonBody<Body>);
+    const attempt = this.#attempt(pending, turn, timeoutMs)
+      .finally(() => queue?.release(turn))
+      .then(parseJsonBody<Body>);
     try {
       const isSlow = hedgeMs < timeoutMs && (await isPendingAfter(attempt, hedgeMs));
       if (isSlow && this.#reserveRetry(pending, timeoutError(endpoint), 0)) {
@@ -212,25 +235,33 @@ export class Caller {
   /** Sends a request to one endpoint without retries, and returns the JSON response. */
   async callOne<Body>(url: string, request: HttpRequest, options: CallOptions): Promise<Body> {
     const endpoint = this.#endpointAt(url);
-    const ms = checkedTimeout(options.timeoutMs ?? this.#timeoutMs);
-    const send = (signal: AbortSignal) => this.#http.request(endpoint, request, signal);
-    return parseJsonBody<Body>(
-      await this.#withTimeout(ms, { endpoint, signal: options.signal }, send),
-    );
+    const timeoutMs = this.#begin(options);
+    const { signal } = options;
+    const endsAt = now() + timeoutMs;
+    const queue =
+      this.#nodeQueues.get(endpoint.origin) ?? new ConnectionQueue(this.#maxConnections, () => 0);
+    this.#nodeQueues.set(endpoint.origin, queue);
+    const node =
+      queue.take() ?? (await this.#wait(queue, { endsAt, timeoutMs, signal, failures: [] }));
+    if (node === null) {
+      signal?.throwIfAborted();
+      throw this.#unsentError();
+    }
+    const send = (combined: AbortSignal) => this.#http.request(endpoint, request, combined);
+    const response = this.#withTimeout(Math.max(1, endsAt - now()), { endpoint, signal }, send);
+    return parseJsonBody<Body>(await response.finally(() => queue.release(node)));
   }
 
   /**
    * Opens a streaming response. Each endpoint is tried once, and has `timeoutMs` to send headers.
    * Rejects with QuorateError. Reading the chunks also rejects with it if the stream breaks.
    */
-  async open(request: HttpRequest, { timeoutMs, signal }: CallOptions = {}): Promise<HttpStream> {
-    signal?.throwIfAborted();
-    if (this.#closing.signal.aborted) throw closedError("not_applied");
-    const ms = checkedTimeout(timeoutMs ?? this.#timeoutMs);
+  async open(request: HttpRequest, options: CallOptions = {}): Promise<HttpStream> {
+    const ms = this.#begin(options);
     for (let left = this.#endpoints.length; ; left--) {
       const turn = this.#turn;
-      const endpoint = this.#current;
-      const stream = new LinkedController(this.#closing.signal, signal);
+      const endpoint = this.#endpointOf(turn);
+      const stream = new LinkedController(this.#closing.signal, options.signal);
       const timer = setTimeout(() => stream.abort(timeoutError(endpoint)), ms);
       try {
         const opened = await this.#http.open(
@@ -264,8 +295,8 @@ export class Caller {
     return caller;
   }
 
-  get #current(): Endpoint {
-    const endpoint = this.#endpoints[this.#turn];
+  #endpointOf(turn: number): Endpoint {
+    const endpoint = this.#endpoints[turn];
     if (endpoint === undefined) throw new TypeError("at least one endpoint is required");
     return endpoint;
   }
@@ -289,7 +320,12 @@ export class Caller {
 
   /** Switches to the next endpoint. Concurrent calls that saw the same failure switch only once. */
   #failOver(turn: number): void {
-    if (this.#turn === turn) this.#turn = (turn + 1) % this.#endpoints.length;
+    if (this.#turn === turn) this.#moveTo((turn + 1) % this.#endpoints.length);
+  }
+
+  #moveTo(turn: number): void {
+    this.#turn = turn;
+    for (const queue of this.#lanes.values()) queue.admit();
   }
 
   /**
@@ -309,18 +345,17 @@ export class Caller {
     }
   }
 
-  async #attempt({ call, signal }: PendingCall, ms: number): Promise<HttpResponse> {
-    const endpoint = this.#current;
+  async #attempt({ call, signal }: PendingCall, turn: number, ms: number): Promise<HttpResponse> {
+    const endpoint = this.#endpointOf(turn);
     const { kind: _kind, waitMs = 0, ...request } = call;
     const response = this.#withTimeout(ms, { endpoint, signal }, (combined) => {
       return this.#http.request(endpoint, withTimeoutHeader(request, ms), combined);
     });
-    return waitMs > 0 ? response : this.#avoidWhileSilent(response);
+    return waitMs > 0 ? response : this.#avoidWhileSilent(response, turn);
   }
 
   /** Leaves the current endpoint if its response is late, and returns to it if it was only slow. */
-  async #avoidWhileSilent(pending: Promise<HttpResponse>): Promise<HttpResponse> {
-    const turn = this.#turn;
+  async #avoidWhileSilent(pending: Promise<HttpResponse>, turn: number): Promise<HttpResponse> {
     let isSettled = false;
     let hasLeft = false;
     const leave = async (): Promise<void> => {
@@ -333,14 +368,14 @@ export class Caller {
       isSettled = true;
       clearTimeout(timer);
     });
-    if (hasLeft) this.#turn = turn;
+    if (hasLeft) this.#moveTo(turn);
     return response;
   }
 
   /** A healthy follower is also silent while its leader is frozen, which may be the next node. */
   async #isNextReady(): Promise<boolean> {
-    const next = this.#endpoints[(this.#turn + 1) % this.#endpoints.length];
-    if (this.#isProbing || next === undefined || next === this.#current) return false;
+    if (this.#isProbing || this.#endpoints.length === 1) return false;
+    const next = this.#endpointOf((this.#turn + 1) % this.#endpoints.length);
     this.#isProbing = true;
     const response = await this.#withTimeout(
       SILENCE_MS,
@@ -373,69 +408,28 @@ export class Caller {
     failures.push(error);
     const isUnsent = error.code === "UNREACHABLE";
     const mayRepeat = call.kind === "once" ? isUnsent : isTransient(error);
-    const lastRound = failures.slice(-this.#endpoints.length);
-    const isAllUnreachable =
-      lastRound.length === this.#endpoints.length &&
-      lastRound.every(({ code }) => code === "UNREACHABLE");
-    if (!mayRepeat || isAllUnreachable) return false;
+    const isRelease = call.kind === "release";
+    const isAllUnreachable = pending.unreachable.size === this.#endpoints.length;
+    if (!mayRepeat || (isAllUnreachable && !isRelease)) return false;
     // An unsent request adds no load: it needs no backoff.
-    if (isUnsent && now() < endsAt) return true;
-    const ms = backoffMs(failures.length);
+    if (isUnsent && !isAllUnreachable && now() < endsAt) return true;
+    pending.unreachable.clear();
+    const longestMs = isRelease ? pending.timeoutMs * RELEASE_BACKOFF_SHARE : undefined;
+    const ms = backoffMs(failures.length, longestMs);
     if (!this.#reserveRetry(pending, error, ms)) return false;
-    await pause(ms, signal);
+    await pauseWhileOpen(ms, this.#closing.signal, signal);
     // After a suspend, the cluster may have forgotten the idempotency key.
     return now() < endsAt;
   }
 
   /** Charges a retry after `delayMs` to the budget. False if it or the deadline allows none. */
   #reserveRetry(pending: PendingCall, error: QuorateError, delayMs: number): boolean {
-    const { failures, endsAt, retryMinMs } = pending;
-    if (now() + delayMs + retryMinMs >= endsAt) return false;
+    const { failures, call } = pending;
+    if (now() + delayMs >= latestStartOf(pending)) return false;
+    if (call.kind === "release") return true;
     const isFirst = failures.every((each) => each === error || each.code === "UNREACHABLE");
     return (isFirst && NODE_FAILURES.has(error.code)) || this.#budget.spend();
   }
-}
-
-/** The timeout of the next attempt, and how long it runs alone. */
-function attemptTimes(pending: PendingCall): { timeoutMs: number; hedgeMs: number } {
-  const { kind, waitMs = 0 } = pending.call;
-  const timeoutMs = Math.ceil(Math.max(1, pending.endsAt - now()));
-  if (kind === "once") return { timeoutMs, hedgeMs: timeoutMs };
-  const halfMs = Math.ceil(waitMs + Math.max((timeoutMs - waitMs) / 2, ATTEMPT_MIN_MS));
-  const hedgeMs = Math.min(halfMs, pending.hedgeMs ?? halfMs);
-  if (kind === "write") {
-    return {
-      timeoutMs: Math.min(timeoutMs, WRITE_RETRY_MAX_MS),
-      hedgeMs: Math.min(hedgeMs, WRITE_ATTEMPT_MAX_MS),
-    };
-  }
-  // Without an idempotency key, an attempt that outlives its call could undo a later change.
-  const mayOverlap = kind === "read" || pending.hedgeMs !== undefined;
-  return { timeoutMs: mayOverlap ? timeoutMs : Math.min(timeoutMs, halfMs), hedgeMs };
-}
-
-async function isPendingAfter(attempt: Promise<unknown>, ms: number): Promise<boolean> {
-  const { promise, resolve } = Promise.withResolvers<boolean>();
-  const timer = setTimeout(resolve, ms, true);
-  return Promise.race([attempt.then(() => false), promise]).finally(() => clearTimeout(timer));
-}
-
-/** Lets an attempt continue. It counts as `timeout` until it ends, and may still end the call. */
-function keepSlowAttempt<Body>(
-  pending: PendingCall<Body>,
-  attempt: Promise<Body>,
-  timeout: QuorateError,
-): void {
-  const { failures, call, late, signal } = pending;
-  failures.push(timeout);
-  const onError = (error: unknown): void => {
-    if (signal.aborted || !(error instanceof QuorateError)) return;
-    failures[failures.indexOf(timeout)] = error;
-    if (isTransient(error)) return;
-    // The latest attempt may still be running.
-    late.reject(combineFailures([...failures, timeout, error], call));
-  };
-  pending.slow.push(attempt.then((body) => late.resolve(body), onError));
 }
 
 /** The server's timeout is slightly shorter, so that its error arrives before the client's. */
@@ -444,50 +438,10 @@ function withTimeoutHeader(request: HttpRequest, ms: number): HttpRequest {
   return { ...request, headers: { ...request.headers, "quorate-timeout-ms": String(serverMs) } };
 }
 
-/**
- * Statuses that the cluster returns before it checks the idempotency key, so an earlier attempt may
- * have been applied: authentication, permission, host name and quota errors.
- */
-const INCONCLUSIVE_STATUSES = new Set([401, 403, 421, 507]);
-
-/**
- * Combines the failures of all attempts into one error. If the last failure is transient, an
- * earlier attempt with an unknown outcome may have been applied. Most other failures are
- * definitive, because the cluster returns the same result for the same idempotency key.
- */
-function combineFailures(failures: readonly QuorateError[], { kind }: Call): QuorateError {
-  const last = failures.at(-1);
-  if (last === undefined) throw new TypeError("there was no failure");
-  const isInconclusive =
-    isTransient(last) || last.code === "CLOSED" || INCONCLUSIVE_STATUSES.has(last.status);
-  const isSettled = kind === "write" && !isInconclusive;
-  const decisive = isSettled ? [last] : failures;
-  const isUnknown = kind !== "read" && decisive.some(({ outcome }) => outcome === "unknown");
-  const { code, retryable, status, details } = last;
-  const outcome = isUnknown ? "unknown" : "not_applied";
-  if (failures.length === 1 && outcome === last.outcome) return last;
-  const message = [...new Set(failures.map((failure) => failure.message))].join("; ");
-  return new QuorateError(message, { code, outcome, retryable, status, details, cause: last });
-}
-
 function parseJsonBody<Body>({ status, body }: HttpResponse): Body {
   try {
     return JSON.parse(body) as Body;
   } catch (error) {
     throw badResponseError(status, error); // The body was probably altered in transit.
   }
-}
-
-function timeoutError({ url }: Endpoint): QuorateError {
-  const facts = { code: "NO_ANSWER", outcome: "unknown", retryable: true } as const;
-  return new QuorateError(`${url}: the request timed out`, facts);
-}
-
-function closedError(outcome: Outcome): QuorateError {
-  return new QuorateError("the client is closed", { code: "CLOSED", outcome, retryable: false });
-}
-
-function checkedTimeout(ms: number): number {
-  if (ms > 0 && ms <= TIMEOUT_MAX_MS) return ms;
-  throw new TypeError(`timeoutMs must be more than 0 and at most ${TIMEOUT_MAX_MS}, not ${ms}`);
 }

@@ -1,17 +1,34 @@
 /** Requests that give up a lock or a place in its queue, which other clients wait for. */
+import { combineFailures } from "./call-failures.ts";
 import type { Caller } from "./caller.ts";
+import { now } from "./clock.ts";
 import { QuorateError } from "./error.ts";
 
-/** Runs `send`, which must be safe to repeat. If the client is closed, uses new connections. */
+const RELEASE = { kind: "release" } as const;
+
+/**
+ * Runs `send`, which must be safe to repeat. If the client is closed, uses new connections for the
+ * rest of the timeout.
+ */
 export async function evenIfClosed(
   caller: Caller,
-  send: (caller: Caller) => Promise<unknown>,
+  timeoutMs: number,
+  send: (caller: Caller, timeoutMs: number) => Promise<unknown>,
 ): Promise<void> {
+  const startedAt = now();
   try {
-    await send(caller);
+    await send(caller, timeoutMs);
   } catch (error) {
     if (!(error instanceof QuorateError) || error.code !== "CLOSED") throw error;
     const reopened = caller.reopen();
-    await send(reopened).finally(() => reopened.close());
+    const leftMs = Math.max(1, timeoutMs - (now() - startedAt));
+    try {
+      await send(reopened, leftMs);
+    } catch (second) {
+      // The interrupted request may have been applied.
+      throw second instanceof QuorateError ? combineFailures([error, second], RELEASE) : second;
+    } finally {
+      await reopened.close();
+    }
   }
 }

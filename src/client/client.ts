@@ -1,4 +1,5 @@
 /** `QuorateClient`, the entry point of the client library. */
+import { validateInteger, validateObject, wrongType } from "./arguments.ts";
 import { Caller, type CallOptions } from "./caller.ts";
 import type { Identity } from "./endpoint.ts";
 import { Cluster } from "./cluster.ts";
@@ -19,9 +20,10 @@ import {
 import { acquireLock } from "./lock-acquisition.ts";
 import { listLocks, type Lock, type LockOptions, type LockState, withLock } from "./locks.ts";
 import {
+  deleteAll,
   deleteKey,
-  deleteMany,
   type DeleteOptions,
+  deletePrefix,
   type DeleteResult,
   getJson,
   getKey,
@@ -45,7 +47,7 @@ import type { TlsOptions } from "./tls-options.ts";
 import { runTxn, type Txn, type TxnResult } from "./txn.ts";
 import { Quotas, type Top, topOf, type Usage, usageOf, type UsageOptions } from "./usage.ts";
 import { Users } from "./users.ts";
-import { type Entry, type Value, validateInteger } from "./values.ts";
+import type { Entry, Value } from "./values.ts";
 import { watch, type WatchOptions } from "./watch.ts";
 import type { WatchEvent } from "./watch-stream.ts";
 
@@ -60,6 +62,11 @@ export interface ClientOptions extends TlsOptions, Identity {
   readonly headers?: Readonly<Record<string, string>> | undefined;
   /** The timeout of each request, including retries. Default: 5 seconds. Maximum: 5 minutes. */
   readonly timeoutMs?: number | undefined;
+  /**
+   * How many connections to each node the calls share. Further calls wait. Default: 64. Locks,
+   * renewals and watches have their own connections.
+   */
+  readonly maxConnections?: number | undefined;
 }
 
 /** A copy of the whole state at one revision. */
@@ -101,7 +108,8 @@ export class QuorateClient {
   readonly #caller: Caller;
 
   /** Connects lazily. Throws TypeError if an endpoint is not a URL, or a certificate is not PEM. */
-  constructor({ timeoutMs = TIMEOUT_DEFAULT_MS, ...options }: ClientOptions) {
+  constructor(options: ClientOptions) {
+    const { timeoutMs = TIMEOUT_DEFAULT_MS } = validateObject("options", options);
     this.#caller = new Caller({ ...options, timeoutMs });
     this.leases = new Leases(this.#caller);
     this.cluster = new Cluster(this.#caller);
@@ -148,17 +156,17 @@ export class QuorateClient {
 
   /** Atomically deletes all keys with a prefix. The prefix must not be empty. */
   async deletePrefix(prefix: string, options: CallOptions = {}): Promise<DeleteResult> {
-    return deleteMany(this.#caller, prefix, options);
+    return deletePrefix(this.#caller, prefix, options);
   }
 
   /** Atomically deletes all keys. */
   async deleteAll(options: CallOptions = {}): Promise<DeleteResult> {
-    return deleteMany(this.#caller, null, options);
+    return deleteAll(this.#caller, options);
   }
 
   /** Adds `by` to a decimal integer value. Rejects with NOT_A_NUMBER for any other value. */
   async increment(key: string, by = 1, options: IncrementOptions = {}): Promise<IncrementResult> {
-    return incrementKey(this.#caller, key, { ...options, by });
+    return incrementKey(this.#caller, { key, by }, options);
   }
 
   /** Returns one page of keys in byte order. */
@@ -218,14 +226,15 @@ export class QuorateClient {
 
   /**
    * Runs `work` while it holds a lock, and then releases the lock. Rejects with LOCK_LOST if the
-   * lock may have been lost before the work was done.
+   * lock may have been lost before the work was done. A failed release causes a process warning.
    */
   async withLock<T>(
     name: string,
-    options: LockOptions,
+    options: LockOptions | undefined,
     work: (lock: Lock) => Promise<T> | T,
   ): Promise<T> {
-    return withLock(await acquireLock(this.#caller, name, options), work);
+    if (typeof work !== "function") throw wrongType("the third argument", "a function", work);
+    return withLock(await this.lock(name, options), work);
   }
 
   /**
@@ -274,7 +283,7 @@ export class QuorateClient {
 
   /**
    * Aborts all requests, which reject with CLOSED. A lock that is still held causes a process
-   * warning. It is no longer renewed, but can be released.
+   * warning. It is no longer renewed, but can be released, and its signal still reports its loss.
    */
   async close(): Promise<void> {
     await this.#caller.close();

@@ -22,6 +22,8 @@ let latestWallMs = Number.NaN;
 /** One interval serves all timers, because a process may hold thousands of leases. */
 const checks = new Set<(time: number) => void>();
 let poller: NodeJS.Timeout | undefined;
+/** The number of sleeps that keep the process alive. */
+let referenced = 0;
 
 /** The uptime is read first, so that a pause between the reads does not look like a suspend. */
 function readUptimeAheadMs(): number {
@@ -60,25 +62,40 @@ export function recentNow(): number {
   return hasMoved ? now() : latest;
 }
 
-/** Resolves when `now()` has reached `due`, or when the signal aborts. */
-export async function sleepUntil(due: number, signal: AbortSignal): Promise<void> {
+/**
+ * Resolves when `now()` has reached `due`, or when the signal aborts. With `ref: false`, the sleep
+ * does not keep the process alive.
+ */
+export async function sleepUntil(
+  due: number,
+  signal: AbortSignal,
+  { ref = true } = {},
+): Promise<void> {
   if (signal.aborted) return;
   const { promise, resolve } = Promise.withResolvers<unknown>();
   let timer: NodeJS.Timeout | undefined;
   const check = (time: number): void => {
     clearTimeout(timer);
     if (time >= due) resolve(time);
-    else if (due - time < 2 * POLL_MS) timer = setTimeout(() => check(now()), due - time);
+    else if (due - time < 2 * POLL_MS) timer = setTimeout(() => check(now()), due - time).unref();
   };
   if (checks.size === 0) poller = setInterval(poll, POLL_MS);
   checks.add(check);
+  changeReferences(ref ? 1 : 0);
   signal.addEventListener("abort", resolve);
   check(now());
   await promise;
   signal.removeEventListener("abort", resolve);
   clearTimeout(timer);
   checks.delete(check);
+  changeReferences(ref ? -1 : 0);
   if (checks.size === 0) clearInterval(poller);
+}
+
+function changeReferences(by: number): void {
+  referenced += by;
+  if (referenced > 0) poller?.ref();
+  else poller?.unref();
 }
 
 function poll(): void {

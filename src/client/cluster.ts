@@ -1,9 +1,9 @@
 /** Reads and changes the membership and leadership of a cluster. */
+import { oneOf, optional, optionalList, validateKey, validateObject } from "./arguments.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 import type { HttpRequest } from "./http-client.ts";
 import { toCamelCaseKeys } from "./status.ts";
-import { validateKey } from "./values.ts";
 
 /** A member, as seen by the responding node. */
 export interface Member {
@@ -74,6 +74,7 @@ export interface LeaderStatus {
 
 const MEMBERS = "/v1/cluster/members";
 const LEADER = "/v1/cluster/leader";
+const validateRole = oneOf("voter", "learner");
 
 /**
  * Reads and changes the members of a cluster. A change resolves when it is complete. It is refused
@@ -109,7 +110,8 @@ export class Cluster {
 
   /** Adds a member, which does not have to run yet. */
   async add(member: NewMember, options: CallOptions = {}): Promise<ClusterStatus> {
-    return this.#change({ method: "POST", path: MEMBERS, json: memberJson(member) }, options);
+    const json = memberJson("a member", member);
+    return this.#change({ method: "POST", path: MEMBERS, json }, options);
   }
 
   /** Removes a member. The removed node then rejects all requests. */
@@ -129,13 +131,13 @@ export class Cluster {
 
   /** Makes several changes in one step, such as the replacement of a member. */
   async change(changes: MemberChanges, options: CallOptions = {}): Promise<ClusterStatus> {
-    const { add, promote, demote, remove, move } = changes;
+    const { add, promote, demote, remove, move } = validateObject("the changes", changes);
     const json = {
-      add: add?.map(memberJson),
-      promote,
-      demote,
-      remove,
-      move: move?.map(memberJson),
+      add: optionalList("add", add, memberJson),
+      promote: optionalList("promote", promote, validateKey),
+      demote: optionalList("demote", demote, validateKey),
+      remove: optionalList("remove", remove, validateKey),
+      move: optionalList("move", move, memberJson),
     };
     return this.#change({ method: "PATCH", path: MEMBERS, json }, options);
   }
@@ -148,7 +150,8 @@ export class Cluster {
 
   /** Transfers leadership to `target` or, without one, to the most up-to-date follower. */
   async transfer(target?: string, options: CallOptions = {}): Promise<LeaderStatus> {
-    const call = { kind: "idempotent", method: "POST", path: LEADER, json: { target } } as const;
+    const json = { target: optional(validateKey, "the target", target) };
+    const call = { kind: "idempotent", method: "POST", path: LEADER, json } as const;
     return toCamelCaseKeys(await this.#caller.call<object>(call, options)) as LeaderStatus;
   }
 
@@ -161,8 +164,13 @@ function parseStatus(body: object): ClusterStatus {
   return toCamelCaseKeys(body) as ClusterStatus;
 }
 
-function memberJson({ name, peerUrl, role }: NewMember) {
-  return { name, peer_url: peerUrl, role };
+function memberJson(argument: string, member: NewMember): object {
+  const { name, peerUrl, role } = validateObject(argument, member);
+  return {
+    name: validateKey("name", name),
+    peer_url: validateKey("peerUrl", peerUrl),
+    role: optional(validateRole, "role", role),
+  };
 }
 
 function pathOf(name: string): string {

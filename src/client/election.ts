@@ -1,10 +1,10 @@
 /** Leader election among client processes. The leader holds the lock with the election's name. */
+import { validateKey, validateOptions, validateString } from "./arguments.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { follow, type Followed } from "./follow.ts";
 import { type Leader, leaderView } from "./leader-view.ts";
 import { acquireLock } from "./lock-acquisition.ts";
 import { type Guard, type Lock, lockQueuePrefix } from "./locks.ts";
-import { validateKey } from "./values.ts";
 
 export interface CampaignOptions {
   /**
@@ -37,14 +37,12 @@ export class Leadership {
     this.#lock.throwIfLost();
   }
 
-  /**
-   * Gives up the leadership. If this rejects with QuorateError, the leadership expires by its TTL.
-   */
+  /** Gives up the leadership. See `Lock.release` for its retries and errors. */
   async resign(options: CallOptions = {}): Promise<void> {
     await this.#lock.release(options);
   }
 
-  /** Like `resign`, but ignores a QuorateError. */
+  /** Like `resign`, but a QuorateError causes only a process warning. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#lock[Symbol.asyncDispose]();
   }
@@ -53,8 +51,6 @@ export class Leadership {
 export class Election {
   readonly name: string;
   readonly #caller: Caller;
-  /** Whether the cluster has ever responded. */
-  #hasClusterResponded = false;
 
   constructor(caller: Caller, name: string) {
     this.name = validateKey("the name of an election", name);
@@ -64,24 +60,21 @@ export class Election {
   /**
    * Waits without a time limit, and through outages, until this process is the leader. `candidate`
    * identifies it to observers, for example by an address, in up to about 160 characters. Rejects
-   * with QuorateError on a permanent error, or if no endpoint has ever accepted a connection.
+   * with QuorateError on a permanent error, or if this client has never reached a node.
    */
   async campaign(candidate: string, options: CampaignOptions = {}): Promise<Leadership> {
+    validateOptions(options);
     const lock = await acquireLock(this.#caller, this.name, {
       ...options,
-      owner: candidate,
+      owner: validateString("the candidate", candidate),
       waitMs: Number.POSITIVE_INFINITY,
-      isClusterKnown: this.#hasClusterResponded,
     });
-    this.#hasClusterResponded = true;
     return new Leadership(lock);
   }
 
   /** Tracks the current leader. The value is null while there is none. */
   async observe(): Promise<Followed<Leader | null>> {
     const prefix = lockQueuePrefix(this.name);
-    const followed = await follow(this.#caller, { prefix }, leaderView(this.#caller, prefix));
-    this.#hasClusterResponded = true;
-    return followed;
+    return follow(this.#caller, { prefix }, leaderView(this.#caller, prefix));
   }
 }

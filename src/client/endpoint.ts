@@ -1,4 +1,6 @@
 /** Parses the client URL of a node, which may include a proxy's path prefix and credentials. */
+import { optional, validateList, validateString } from "./arguments.ts";
+import { checkedHeaders } from "./headers.ts";
 
 export interface Endpoint {
   /** The URL for messages, without credentials or a trailing slash. */
@@ -26,6 +28,39 @@ export function withScheme(text: string, scheme: string, defaultPort = CLIENT_PO
   return text.replace(WITHOUT_SCHEME, (_, host = "127.0.0.1", port = `:${defaultPort}`) => {
     return `${scheme}://${host}${port}`;
   });
+}
+
+/** Null is accepted for a credential that is not set, as a configuration file may have it. */
+export function validateIdentity({ token, user, password }: Identity): Identity {
+  return {
+    token: optional(validateString, "token", token ?? undefined),
+    user: optional(validateString, "user", user ?? undefined),
+    password: optional(validateString, "password", password ?? undefined),
+  };
+}
+
+interface EndpointOptions {
+  readonly endpoints: readonly string[];
+  readonly headers?: Endpoint["headers"] | undefined;
+}
+
+/** Parses the endpoints of a client. Throws TypeError if an option is invalid. */
+export function parseEndpoints(
+  { endpoints, headers }: EndpointOptions,
+  { scheme, identity }: { readonly scheme: string; readonly identity: Identity },
+): Endpoint[] {
+  const parsed = validateList("endpoints", endpoints, validateString).map((url) =>
+    parseEndpoint(withScheme(url, scheme), identity),
+  );
+  if (parsed.length === 0) throw new TypeError("at least one endpoint is required");
+  if (identity.password && parsed.every((each) => each.headers["authorization"] === undefined)) {
+    throw new TypeError("password needs a user: set user, or put its name in the endpoints");
+  }
+  const extra = checkedHeaders(headers);
+  return parsed.map((each) => ({
+    ...each,
+    headers: { ...extra, ...checkedHeaders(each.headers) },
+  }));
 }
 
 /** Throws TypeError if the text is not an HTTP URL. A query or fragment is ignored. */

@@ -10,7 +10,7 @@ import type { Endpoint } from "./endpoint.ts";
 import { badResponseError, parseError, QuorateError } from "./error.ts";
 import { secureContextOf, type TlsOptions } from "./tls-options.ts";
 import { tlsProblem } from "./tls-problem.ts";
-import { type Agent, createAgent, type Interceptor } from "./undici.ts";
+import { type Agent, createAgent } from "./undici.ts";
 
 export interface HttpRequest {
   readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
@@ -57,8 +57,12 @@ const SILENCE_MAX_MS = 300_000;
 /** Every response of a node has this header. */
 const NODE_HEADER = "quorate-node";
 
+/** An interceptor of undici. With its real type, the published declarations would need undici. */
+type Interceptor = (dispatch: never) => unknown;
+
 export class HttpClient {
   readonly #agent: Agent;
+  #hasConnected = false;
 
   /** Throws TypeError if the TLS options are invalid. */
   constructor(tls: TlsOptions = {}, timeoutMs = 0, interceptor?: Interceptor) {
@@ -67,6 +71,14 @@ export class HttpClient {
     const connect = { timeout, ...(secureContext !== null && { secureContext }) };
     // HTTP/1.1 costs a node less CPU than HTTP/2 for its HTTP API.
     this.#agent = createAgent({ connect, headersTimeout: 0, allowH2: false }, interceptor);
+    this.#agent.once("connect", () => {
+      this.#hasConnected = true;
+    });
+  }
+
+  /** Whether any server has ever accepted a connection. */
+  get hasConnected(): boolean {
+    return this.#hasConnected;
   }
 
   /**
@@ -171,10 +183,11 @@ export function connectTimeoutMs(timeoutMs: number): number {
   return Math.min(Math.max(Math.round(timeoutMs * CONNECT_SHARE), CONNECT_MIN_MS), CONNECT_MAX_MS);
 }
 
-function asQuorateError({ url }: Endpoint, error: unknown, signal: AbortSignal): unknown {
-  if (error instanceof QuorateError) return error;
+function asQuorateError({ url }: Endpoint, thrown: unknown, signal: AbortSignal): unknown {
+  if (thrown instanceof QuorateError) return thrown;
   if (signal.aborted) return signal.reason;
-  if (!(error instanceof Error)) return error;
+  // In Jest, the errors of Node.js come from another realm, so `instanceof Error` is false.
+  const error = thrown as Error;
   const problem = tlsProblem(error);
   const isUnsent = problem !== null || isConnectError(error);
   return new QuorateError(`${url}: ${connectionProblem(error)}`, {
@@ -186,15 +199,20 @@ function asQuorateError({ url }: Endpoint, error: unknown, signal: AbortSignal):
   });
 }
 
-/** Whether no connection was made. A name with several addresses fails with an error for each. */
+/** A name with several addresses fails with an error for each. */
+function isAggregate(error: Error): error is Error & { readonly errors: readonly Error[] } {
+  return error.name === "AggregateError";
+}
+
+/** Whether no connection was made. */
 function isConnectError(error: Error): boolean {
-  if (error instanceof AggregateError) return error.errors.every(isConnectError);
+  if (isAggregate(error)) return error.errors.every(isConnectError);
   const { code, syscall } = error as NodeJS.ErrnoException;
   return syscall === "connect" || syscall === "getaddrinfo" || code === "UND_ERR_CONNECT_TIMEOUT";
 }
 
 /** Describes why a connection has failed. */
 export function connectionProblem(error: Error): string {
-  if (error instanceof AggregateError) return error.errors.map(connectionProblem).join(", ");
+  if (isAggregate(error)) return error.errors.map(connectionProblem).join(", ");
   return tlsProblem(error) ?? error.message;
 }

@@ -2,6 +2,7 @@
  * Derives the leader of an election from its lock queue. The oldest key leads only after it has
  * been claimed by a put while it is the oldest, which never happens for a dead candidate.
  */
+import { watchCall } from "./call.ts";
 import type { Caller } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 import type { Projection } from "./follow.ts";
@@ -53,7 +54,8 @@ export function leaderView(caller: Caller, prefix: string): Projection<Leader | 
 async function isClaimed(caller: Caller, first: Entry, list: ListedQueue): Promise<boolean> {
   for (let revision = first.modRevision; revision < list.revision; ) {
     try {
-      for await (const entry of listAll(caller, { ...list, revision, keysOnly: true })) {
+      const range = { prefix: list.prefix, revision, keysOnly: true };
+      for await (const entry of listAll(caller, { ...range, ...watchCall(list.signal) })) {
         if (entry.createRevision < first.createRevision) return false;
       }
       return true;

@@ -1,10 +1,13 @@
 /** Leases. Keys that are attached to a lease are deleted when it expires. */
+import { scheduler } from "node:timers/promises";
+import { durationToSeconds, validateSignal } from "./arguments.ts";
+import { inLane } from "./call.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { now } from "./clock.ts";
 import { QuorateError } from "./error.ts";
 import { listPaginated } from "./lists.ts";
 import { keepRenewed, guaranteedValidUntil } from "./renewal.ts";
-import { validateLeaseId, durationToSeconds } from "./values.ts";
+import { validateLeaseId } from "./values.ts";
 
 /** The state of a lease, as reported by the cluster. */
 export interface LeaseState {
@@ -51,7 +54,7 @@ export class Lease {
   async renew(options: CallOptions = {}): Promise<LeaseState> {
     const startedAt = now();
     const call = { kind: "idempotent", method: "PUT", path: pathOf(this.id) } as const;
-    const json = await this.#caller.call<LeaseJson>(call, options);
+    const json = await this.#caller.call<LeaseJson>(call, inLane("upkeep", options));
     this.#startedAt = Math.max(this.#startedAt ?? startedAt, startedAt);
     return stateOf(json);
   }
@@ -59,11 +62,11 @@ export class Lease {
   /**
    * Renews the lease until the signal aborts, and then resolves. Rejects with LEASE_NOT_FOUND if
    * the lease has ended. If renewals keep failing, rejects with LEASE_LOST before the cluster
-   * expires the lease. A lease from `find` is renewed immediately, as its last renewal time is
-   * unknown.
+   * expires the lease. Rejects with CLOSED when the client is closed. A lease from `find` is
+   * renewed immediately, as its last renewal time is unknown.
    */
   async keepAlive(signal: AbortSignal): Promise<void> {
-    if (signal.aborted) return;
+    if (validateSignal("the signal", signal).aborted) return;
     const lifetime = { startedAt: this.#startedAt ?? now(), ttlMs: this.ttlMs };
     let until = guaranteedValidUntil(lifetime);
     try {
@@ -72,8 +75,15 @@ export class Lease {
         onRenewed: (startedAt) => (until = guaranteedValidUntil({ ...lifetime, startedAt })),
         isDue: this.#startedAt === null,
         signal,
+        closed: this.#caller.closed,
       });
     } catch (error) {
+      if (this.#caller.closed.aborted) {
+        // A program may abort the signal, or exit, as soon as its own call of `close` resolves.
+        await this.#caller.close();
+        await scheduler.yield();
+        if (signal.aborted) return;
+      }
       const hasEnded = error instanceof QuorateError && error.code === "LEASE_NOT_FOUND";
       if (hasEnded || now() < until) throw error;
       const facts = { code: "LEASE_LOST", outcome: "unknown", retryable: false } as const;
@@ -86,7 +96,7 @@ export class Lease {
   async revoke(options: CallOptions = {}): Promise<{ deleted: number; revision: number }> {
     const call = { kind: "write", method: "DELETE", path: pathOf(this.id) } as const;
     type Revoked = { readonly deleted: number; readonly revision: number };
-    const { deleted, revision } = await this.#caller.call<Revoked>(call, options);
+    const { deleted, revision } = await this.#caller.call<Revoked>(call, inLane("upkeep", options));
     return { deleted, revision };
   }
 

@@ -1,5 +1,14 @@
 /** Multi-key reads: listing, counting and batch gets. Each reads at one revision. */
 import { Buffer } from "node:buffer";
+import {
+  optional,
+  optionalInteger,
+  validateBoolean,
+  validateKey,
+  validateList,
+  validateOptions,
+  validateString,
+} from "./arguments.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { readQuery, type ReadOptions } from "./single-keys.ts";
 import {
@@ -7,10 +16,7 @@ import {
   type EntryJson,
   entryFromJson,
   entryOrNull,
-  validateKey,
   buildQueryString,
-  validateString,
-  validateInteger,
 } from "./values.ts";
 
 /** Selects keys; without options, all keys. */
@@ -38,8 +44,8 @@ export interface ListOptions extends ListAllOptions {
   readonly limit?: number | undefined;
   /** Groups keys that have this text after the prefix into one entry of `prefixes`. */
   readonly delimiter?: string | undefined;
-  /** The cursor of the previous page. Repeat all other options with it. */
-  readonly cursor?: string | undefined;
+  /** The cursor of the previous page. Repeat all other options with it. Null is the first page. */
+  readonly cursor?: string | null | undefined;
 }
 
 /** A page of keys in byte order. */
@@ -64,13 +70,14 @@ interface PageJson {
 const PAGE_MAX = 1_000;
 
 export async function listPage(caller: Caller, options: ListOptions): Promise<Page> {
+  validateOptions(options);
   const { reverse, keysOnly, delimiter, cursor } = options;
   const { items, prefixes, revision, ...page } = await readRange(caller, options, {
-    limit: validateInteger("limit", options.limit, 1),
-    reverse,
-    keys_only: keysOnly,
-    delimiter,
-    cursor,
+    limit: optionalInteger("limit", options.limit, 1),
+    reverse: optional(validateBoolean, "reverse", reverse),
+    keys_only: optional(validateBoolean, "keysOnly", keysOnly),
+    delimiter: optional(validateString, "delimiter", delimiter),
+    cursor: optional(validateString, "cursor", cursor ?? undefined),
   });
   const texts = prefixes.map(prefixText);
   return { items: items.map(entryFromJson), prefixes: texts, cursor: page.cursor, revision };
@@ -85,6 +92,7 @@ export async function* listAll(
   caller: Caller,
   options: ListAllOptions,
 ): AsyncGenerator<Entry, void, void> {
+  validateOptions(options);
   yield* itemsOf((cursor) => listPage(caller, { ...options, limit: PAGE_MAX, cursor }));
 }
 
@@ -122,7 +130,7 @@ export async function getMany(
   options: ReadOptions,
 ): Promise<(Entry | null)[]> {
   const path = `/v1/batch/get${buildQueryString(readQuery(options))}`;
-  const json = { keys: keys.map((key) => validateKey("a key", key)) };
+  const json = { keys: validateList("keys", keys, validateKey) };
   const call = { kind: "read", method: "POST", path, json } as const;
   const { items } = await caller.call<{ readonly items: (EntryJson | null)[] }>(call, options);
   return items.map(entryOrNull);
@@ -131,15 +139,15 @@ export async function getMany(
 type Parameters = Readonly<Record<string, string | number | boolean | undefined>>;
 
 function readRange(caller: Caller, options: CountOptions, more: Parameters): Promise<PageJson> {
-  const { prefix, start, end } = options;
-  const given = { prefix, start, end, delimiter: more["delimiter"] };
-  for (const [name, text] of Object.entries(given))
-    if (text !== undefined) validateString(name, text);
+  const read = readQuery(options);
+  const prefix = optional(validateString, "prefix", options.prefix);
+  const start = optional(validateString, "start", options.start);
+  const end = optional(validateString, "end", options.end);
   if (prefix !== undefined && (start !== undefined || end !== undefined)) {
     throw new TypeError("prefix cannot be combined with start or end");
   }
-  const since = validateInteger("since", options.since);
-  const query = buildQueryString({ ...readQuery(options), prefix, start, end, since, ...more });
+  const since = optionalInteger("since", options.since);
+  const query = buildQueryString({ ...read, prefix, start, end, since, ...more });
   return caller.call<PageJson>({ kind: "read", method: "GET", path: `/v1/kv${query}` }, options);
 }
 

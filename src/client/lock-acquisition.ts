@@ -3,50 +3,50 @@
  * If the client's machine fails, its requests stop, and its queue entry soon expires.
  */
 import { randomUUID } from "node:crypto";
+import {
+  durationToSeconds,
+  optional,
+  validateKey,
+  validateOptions,
+  validateString,
+} from "./arguments.ts";
+import { inLane } from "./call.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { evenIfClosed } from "./cleanup.ts";
 import { now } from "./clock.ts";
 import { isTransient, QuorateError } from "./error.ts";
-import {
-  Lock,
-  type LockJson,
-  type LockOptions,
-  lockQueuePrefix,
-  RELEASE_TIMEOUT_MS,
-  renewLock,
-} from "./locks.ts";
+import { Lock, type LockJson, type LockOptions, lockQueuePrefix, renewLock } from "./locks.ts";
+import { REFUSED_OPTIONS } from "./refused-names.ts";
 import { nextRenewalTime } from "./renewal.ts";
-import { backoffMs, pause } from "./retries.ts";
+import { backoffMs, pauseWhileOpen } from "./retries.ts";
 import { runTxn } from "./txn.ts";
-import { validateKey, keyPath, durationToSeconds, validateString } from "./values.ts";
-
-export interface AcquireOptions extends LockOptions {
-  /** The cluster has responded before, so unreachable endpoints mean an outage, not a wrong URL. */
-  readonly isClusterKnown?: boolean;
-}
+import { keyPath } from "./values.ts";
 
 const TTL_DEFAULT_MS = 10_000;
 /** The wait of one request as a fraction of the TTL, clamped to the bounds below. */
 const ROUND_SHARE = 1 / 2;
 const ROUND_MIN_MS = 500;
 const ROUND_MAX_MS = 10_000;
+/** The timeout for leaving the queue. It is short, as that request also continues after `close`. */
+const LEAVE_TIMEOUT_MS = 2_000;
 const KEEP_PLACE = { "quorate-keep-place": "true" };
 
 /** Rejects with LOCK_HELD if the lock is still held after `waitMs`. */
 export async function acquireLock(
   caller: Caller,
   name: string,
-  options: AcquireOptions,
+  options: LockOptions,
 ): Promise<Lock> {
+  validateOptions(options, REFUSED_OPTIONS.expiring);
   const { owner, ttlMs = TTL_DEFAULT_MS, waitMs = 0 } = options;
   validateKey("the name of a lock", name);
   durationToSeconds("ttlMs", ttlMs);
   if (waitMs !== Number.POSITIVE_INFINITY) durationToSeconds("waitMs", waitMs);
-  if (owner !== undefined) validateString("owner", owner);
+  optional(validateString, "owner", owner);
   return new Acquisition(caller, { ...options, name, ttlMs, waitMs }).run();
 }
 
-interface LockRequest extends AcquireOptions {
+interface LockRequest extends LockOptions {
   readonly name: string;
   readonly ttlMs: number;
   readonly waitMs: number;
@@ -57,7 +57,6 @@ class Acquisition {
   readonly #options: LockRequest;
   readonly #startedAt = now();
   readonly #roundMs: number;
-  #isClusterKnown: boolean;
   /** The unique owner of the next request. */
   #owner: string;
   /** Whether the lock queue may contain a key for `#owner`. */
@@ -69,7 +68,6 @@ class Acquisition {
     this.#caller = caller;
     this.#options = options;
     this.#roundMs = Math.min(Math.max(options.ttlMs * ROUND_SHARE, ROUND_MIN_MS), ROUND_MAX_MS);
-    this.#isClusterKnown = options.isClusterKnown ?? false;
     this.#owner = uniqueOwner(options.owner);
   }
 
@@ -79,8 +77,8 @@ class Acquisition {
     } catch (error) {
       if (!this.#mayHaveKey) throw error;
       // A leftover key would block other clients. If the delete fails, the key expires by its TTL.
-      const deleted = evenIfClosed(this.#caller, (caller) =>
-        this.#deleteKey(caller, { timeoutMs: RELEASE_TIMEOUT_MS }),
+      const deleted = evenIfClosed(this.#caller, LEAVE_TIMEOUT_MS, (caller, timeoutMs) =>
+        this.#deleteKey(caller, { timeoutMs }),
       ).catch(asQuorateError);
       if (error instanceof QuorateError && error.code === "LOCK_HELD") await deleted;
       throw error;
@@ -97,16 +95,15 @@ class Acquisition {
         return await this.#request(Math.min(waitMs, leftMs, this.#roundMs));
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error;
-        this.#isClusterKnown ||= error.code !== "UNREACHABLE";
         if (error.code === "LOCK_HELD" && this.#keepsPlace && now() < waitUntil) {
           failures = 0;
           continue;
         }
-        const until = this.#isClusterKnown ? waitUntil : this.#startedAt;
+        const until = this.#caller.hasReachedNode ? waitUntil : this.#startedAt;
         if (!isTransient(error) || now() >= until + this.#caller.timeoutMs) throw error;
         if (error.code !== "UNREACHABLE") this.#inDoubtError = error;
       }
-      await pause(backoffMs(++failures), signal);
+      await pauseWhileOpen(backoffMs(++failures), this.#caller.closed, signal);
     }
   }
 
@@ -120,8 +117,9 @@ class Acquisition {
     const headers = this.#keepsPlace ? KEEP_PLACE : {};
     const path = keyPath("locks", name);
     const call = { kind: "once", method: "POST", path, headers, json, waitMs } as const;
+    const options = inLane(this.#options.waitMs > 0 ? "unlimited" : "locking", { signal });
     let startedAt = now();
-    const held = await this.#caller.call<LockJson>(call, { signal }).catch((error: unknown) => {
+    const held = await this.#caller.call<LockJson>(call, options).catch((error: unknown) => {
       const code = error instanceof QuorateError ? error.code : null;
       this.#mayHaveKey ||= code === "LOCK_HELD" ? this.#keepsPlace : code !== "UNREACHABLE";
       throw error;
@@ -153,7 +151,7 @@ class Acquisition {
   /** Deletes the queue key. Uses a txn, as the key may not fit in a URL. */
   async #deleteKey(caller: Caller, options: CallOptions): Promise<undefined> {
     const key = `${lockQueuePrefix(this.#options.name)}${encodeURIComponent(this.#owner)}`;
-    await runTxn(caller, { success: [{ delete: { key } }] }, options);
+    await runTxn(caller, { success: [{ delete: { key } }] }, inLane("upkeep", options));
   }
 }
 

@@ -4,9 +4,11 @@
  * If a lock cannot be renewed, its signal aborts before another client gets the lock. Requests that
  * the holder has sent may still arrive later: only writes that compare the token are safe.
  */
+import { optional, validateTimeout } from "./arguments.ts";
+import { inLane } from "./call.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { evenIfClosed } from "./cleanup.ts";
-import { now } from "./clock.ts";
+import { now, sleepUntil } from "./clock.ts";
 import { QuorateError } from "./error.ts";
 import { LinkedController } from "./linked-controller.ts";
 import { listPaginated } from "./lists.ts";
@@ -31,9 +33,6 @@ export interface Guard {
   readonly key: string;
   readonly createRevision: number;
 }
-
-/** The timeout of a best-effort release. If the release fails, the lock expires by its TTL. */
-export const RELEASE_TIMEOUT_MS = 2_000;
 
 export interface LockJson {
   readonly token: number;
@@ -91,6 +90,7 @@ export class Lock {
   readonly #cancelWarning: () => void;
   /** The time until which the lock is guaranteed to be held, by `now()`. */
   #validUntil: number;
+  #isReleased = false;
 
   constructor(caller: Caller, { name, held, lifetime }: HeldLock) {
     this.name = name;
@@ -113,23 +113,38 @@ export class Lock {
   }
 
   /**
-   * Releases the lock, also if the client is closed. If this rejects with QuorateError, the lock
-   * expires by its TTL.
+   * Releases the lock, also if the client is closed, and retries until the timeout. If this rejects
+   * with QuorateError, the lock expires by its TTL. After `signal` has reported the loss of the
+   * lock, such a failure is ignored.
    */
   async release(options: CallOptions = {}): Promise<void> {
+    const upkeep = inLane("upkeep", options);
+    const timeoutMs = optional(validateTimeout, "timeoutMs", options.timeoutMs);
+    if (this.#isReleased) return;
     this.#ended.abort();
     const path = `${keyPath("locks", this.name)}${buildQueryString({ token: this.token })}`;
-    const call = { kind: "idempotent", method: "DELETE", path } as const;
-    const released = evenIfClosed(this.#caller, (caller) => caller.call(call, options));
-    await released.finally(this.#cancelWarning);
+    const call = { kind: "release", method: "DELETE", path } as const;
+    try {
+      // A lost lock is released too: no time passes for the cluster while it is down.
+      await evenIfClosed(this.#caller, timeoutMs ?? this.#caller.timeoutMs, (caller, leftMs) =>
+        caller.call(call, { ...upkeep, timeoutMs: leftMs }),
+      );
+      this.#isReleased = true;
+    } catch (error) {
+      if (!(error instanceof QuorateError) || !this.signal.aborted) throw error;
+    } finally {
+      this.#cancelWarning();
+    }
   }
 
-  /** Like `release`, but ignores a QuorateError. The lock then expires by its TTL. */
+  /** Like `release`, but a QuorateError causes only a process warning. */
   async [Symbol.asyncDispose](): Promise<void> {
     try {
-      await this.release({ timeoutMs: RELEASE_TIMEOUT_MS });
+      await this.release();
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
+      const text = `the lock "${this.name}" could not be released, so others wait until it expires`;
+      warn(`${text}: ${error.message}`);
     }
   }
 
@@ -144,8 +159,13 @@ export class Lock {
           this.#validUntil = guaranteedValidUntil({ ttlMs, startedAt });
         },
         signal: this.#ended.signal,
+        closed: this.#caller.closed,
       });
     } catch (error) {
+      if (this.#caller.closed.aborted) {
+        // The lock is valid for the rest of its TTL, so the work under it may still finish.
+        await sleepUntil(this.#validUntil, this.#ended.signal, { ref: false });
+      }
       this.#markLost(error);
     }
   }
@@ -163,9 +183,13 @@ function warnOnClose(caller: Caller, name: string): () => void {
   const closing = new LinkedController(caller.closed);
   closing.signal.addEventListener("abort", () => {
     const text = `the client was closed while it held the lock "${name}"`;
-    process.emitWarning(`${text}: others wait until it is released or expires`, "QuorateWarning");
+    warn(`${text}: others wait until it is released or expires`);
   });
   return () => closing.unlink();
+}
+
+function warn(text: string): void {
+  process.emitWarning(text, "QuorateWarning");
 }
 
 /** Holds the lock while `work` runs, and rejects if it may have been lost meanwhile. */
@@ -196,7 +220,7 @@ export function renewLock(
 ): Promise<unknown> {
   const json = { token, ttl: ttlMs / 1_000 };
   const path = keyPath("locks", name);
-  return caller.call({ kind: "idempotent", method: "PUT", path, json }, options);
+  return caller.call({ kind: "idempotent", method: "PUT", path, json }, inLane("upkeep", options));
 }
 
 function lockLost(name: string, cause: unknown): QuorateError {

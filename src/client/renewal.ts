@@ -4,7 +4,7 @@
  * The cluster starts the TTL when it applies a renewal. The client starts it on a monotonic clock
  * before it sends the request, so the client's deadline always comes first.
  */
-import type { RenewalCallOptions } from "./caller.ts";
+import type { InternalCallOptions } from "./call.ts";
 import { now, sleepUntil } from "./clock.ts";
 import { QuorateError } from "./error.ts";
 import { LinkedController } from "./linked-controller.ts";
@@ -18,12 +18,14 @@ export interface Lifetime {
 
 export interface RenewalOptions {
   /** Sends one renewal, and rejects if it fails. */
-  readonly renew: (options: RenewalCallOptions) => Promise<unknown>;
+  readonly renew: (options: InternalCallOptions) => Promise<unknown>;
   /** Called after each successful renewal, with the time when it was sent. */
   readonly onRenewed: (startedAt: number) => void;
   /** Whether the first renewal is sent at once. */
   readonly isDue?: boolean;
   readonly signal: AbortSignal;
+  /** Aborted when the client is closed. */
+  readonly closed: AbortSignal;
 }
 
 /**
@@ -56,12 +58,13 @@ export function nextRenewalTime({ startedAt, ttlMs }: Lifetime): number {
 
 /**
  * Renews a lease or lock until the signal aborts, and then resolves. Rejects at once if it no
- * longer exists, or with the last error if no renewal succeeds before `guaranteedValidUntil`.
+ * longer exists or the client is closed, or with the last error if no renewal succeeds before
+ * `guaranteedValidUntil`.
  */
 export async function keepRenewed(lifetime: Lifetime, options: RenewalOptions): Promise<void> {
-  const { onRenewed, isDue = false } = options;
+  const { renew, onRenewed, isDue = false, closed } = options;
   // Any number of leases may share the given signal.
-  const linked = new LinkedController(options.signal);
+  const linked = new LinkedController(options.signal, closed);
   const { signal } = linked;
   const { ttlMs } = lifetime;
   let { startedAt } = lifetime;
@@ -69,19 +72,23 @@ export async function keepRenewed(lifetime: Lifetime, options: RenewalOptions): 
   try {
     for (;;) {
       await sleepUntil(nextAt, signal);
-      startedAt = await renewOnce({ startedAt, ttlMs }, options);
+      startedAt = await renewOnce({ startedAt, ttlMs }, { renew, signal });
       onRenewed(startedAt);
       nextAt = nextRenewalTime({ startedAt, ttlMs });
     }
   } catch (error) {
-    if (!signal.aborted) throw error;
+    if (options.signal.aborted) return;
+    throw closed.aborted ? closed.reason : error;
   } finally {
     linked.unlink();
   }
 }
 
 /** Retries a renewal until `guaranteedValidUntil`. Returns when the successful attempt began. */
-async function renewOnce(lifetime: Lifetime, { renew, signal }: RenewalOptions): Promise<number> {
+async function renewOnce(
+  lifetime: Lifetime,
+  { renew, signal }: Pick<RenewalOptions, "renew" | "signal">,
+): Promise<number> {
   const { ttlMs } = lifetime;
   const until = guaranteedValidUntil(lifetime);
   const hedgeMs = Math.max(ttlMs * ATTEMPT_SHARE, ATTEMPT_MIN_MS);

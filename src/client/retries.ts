@@ -1,5 +1,6 @@
 /** The retry budget and exponential backoff. */
 import { setTimeout as sleep } from "node:timers/promises";
+import { LinkedController } from "./linked-controller.ts";
 
 /** The long-term ratio of retries to requests. */
 const RETRY_RATIO = 0.1;
@@ -26,8 +27,8 @@ export class RetryBudget {
 }
 
 /** Returns the delay before the nth retry, counted from 1: exponential, with jitter. */
-export function backoffMs(retry: number): number {
-  const longest = Math.min(BACKOFF_MAX_MS, BACKOFF_FIRST_MS * 2 ** retry);
+export function backoffMs(retry: number, limitMs = BACKOFF_MAX_MS): number {
+  const longest = Math.min(BACKOFF_MAX_MS, limitMs, BACKOFF_FIRST_MS * 2 ** retry);
   return longest / 2 + (Math.random() * longest) / 2;
 }
 
@@ -39,4 +40,15 @@ export async function pause(ms: number, signal?: AbortSignal): Promise<void> {
     signal?.throwIfAborted(); // Throws the reason instead of Node's AbortError wrapper.
     throw error;
   }
+}
+
+/** Like `pause`, but resolves early when the client is closed. The next request reports that. */
+export async function pauseWhileOpen(
+  ms: number,
+  closed: AbortSignal,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const either = new LinkedController(closed, signal);
+  await pause(ms, either.signal).catch(() => signal?.throwIfAborted());
+  either.unlink();
 }

@@ -3,6 +3,7 @@
  *
  * Only timers set the pace, so neither the number of values nor a jump of the clock adds reads.
  */
+import { watchCall } from "./call.ts";
 import type { Call, Caller } from "./caller.ts";
 import { now } from "./clock.ts";
 import { isTransient, QuorateError } from "./error.ts";
@@ -167,6 +168,6 @@ export class RevisionProbe {
       closesConnection: !this.usesTls || this.#isCheck || this.#areAllSelfConfirming,
     };
     const timeoutMs = Math.min(this.#caller.timeoutMs, READ_TIMEOUT_MAX_MS);
-    return this.#caller.call<RevisionJson>(call, { timeoutMs, signal });
+    return this.#caller.call<RevisionJson>(call, { ...watchCall(signal), timeoutMs });
   }
 }

@@ -1,6 +1,16 @@
 /** Single-key operations, and deletion by prefix. */
+import {
+  durationToSeconds,
+  oneOf,
+  optional,
+  optionalInteger,
+  validateBoolean,
+  validateOptions,
+  validateString,
+} from "./arguments.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
+import { REFUSED_OPTIONS } from "./refused-names.ts";
 import {
   valueToBytes,
   type Entry,
@@ -13,11 +23,8 @@ import {
   metadataFromJson,
   keyPath,
   buildQueryString,
-  durationToSeconds,
-  validateString,
   timeToString,
   type Value,
-  validateInteger,
 } from "./values.ts";
 
 /** Options of reads. */
@@ -93,15 +100,18 @@ export interface IncrementResult {
   readonly revision: number;
 }
 
-/** The query parameters that all reads have. */
+const validateConsistency = oneOf("linearizable", "lease", "stale");
+
+/** Validates the options, and returns the query parameters that all reads have. */
 export function readQuery(options: ReadOptions) {
+  validateOptions(options, REFUSED_OPTIONS.read);
   const { consistency, maxStaleMs } = options;
-  durationToSeconds("maxStaleMs", maxStaleMs);
+  optional(durationToSeconds, "maxStaleMs", maxStaleMs);
   return {
-    consistency,
+    consistency: optional(validateConsistency, "consistency", consistency),
     max_stale: maxStaleMs === undefined ? undefined : `${Math.ceil(maxStaleMs)}ms`,
-    min_revision: validateInteger("minRevision", options.minRevision),
-    revision: validateInteger("revision", options.revision),
+    min_revision: optionalInteger("minRevision", options.minRevision),
+    revision: optionalInteger("revision", options.revision),
     at: timeToString("at", options.at),
   };
 }
@@ -149,8 +159,10 @@ export async function putKey(
   { key, value }: { readonly key: string; readonly value: Value },
   options: PutOptions,
 ): Promise<PutResult> {
+  validateOptions(options, REFUSED_OPTIONS.put);
   const { version, headers } = conditionsOf(options);
-  const query = buildQueryString({ version, ...expiryFieldsOf(options), prev: options.previous });
+  const prev = optional(validateBoolean, "previous", options.previous);
+  const query = buildQueryString({ version, ...expiryFieldsOf(options), prev });
   const call = {
     kind: "write",
     method: "PUT",
@@ -177,6 +189,7 @@ export async function deleteKey(
   key: string,
   options: DeleteOptions,
 ): Promise<DeleteResult> {
+  validateOptions(options, REFUSED_OPTIONS.delete);
   const { version, headers } = conditionsOf(options);
   const path = `${keyPath("kv", key)}${buildQueryString({ version })}`;
   const call = { kind: "write", method: "DELETE", path, headers } as const;
@@ -184,14 +197,26 @@ export async function deleteKey(
   return { deleted, revision };
 }
 
-/** Deletes all keys with a prefix, or all keys if `prefix` is null. */
-export async function deleteMany(
+export async function deletePrefix(
   caller: Caller,
-  prefix: string | null,
+  prefix: string,
   options: CallOptions,
 ): Promise<DeleteResult> {
+  validateOptions(options, REFUSED_OPTIONS.deletePrefix);
   if (prefix === "") throw new TypeError("an empty prefix matches all keys: use deleteAll");
-  const range = prefix === null ? { all: true } : { prefix: validateString("prefix", prefix) };
+  return deleteRange(caller, { prefix: validateString("prefix", prefix) }, options);
+}
+
+export async function deleteAll(caller: Caller, options: CallOptions): Promise<DeleteResult> {
+  validateOptions(options, REFUSED_OPTIONS.deleteAll);
+  return deleteRange(caller, { all: true }, options);
+}
+
+async function deleteRange(
+  caller: Caller,
+  range: { readonly prefix: string } | { readonly all: true },
+  options: CallOptions,
+): Promise<DeleteResult> {
   const path = `/v1/kv${buildQueryString(range)}`;
   const call = { kind: "write", method: "DELETE", path } as const;
   const { deleted, revision } = await caller.call<DeleteResult>(call, options);
@@ -200,30 +225,37 @@ export async function deleteMany(
 
 export async function incrementKey(
   caller: Caller,
-  key: string,
-  { by, initial, ...options }: IncrementOptions & { readonly by: number },
+  { key, by }: { readonly key: string; readonly by: number },
+  options: IncrementOptions,
 ): Promise<IncrementResult> {
-  const least = Number.MIN_SAFE_INTEGER;
-  validateInteger("by", by, least);
-  validateInteger("initial", initial, least);
+  validateOptions(options, REFUSED_OPTIONS.increment);
+  const json = incrementFieldsOf(by, options.initial);
   const path = `${keyPath("kv", key)}/increment`;
-  const call = { kind: "write", method: "POST", path, json: { by, initial } } as const;
+  const call = { kind: "write", method: "POST", path, json } as const;
   const result = await caller.call<MetadataJson & { readonly value: number }>(call, options);
   const { value, version, mod_revision: revision } = result;
   return { value, version, revision };
 }
 
+export function incrementFieldsOf(by: number | undefined, initial: number | undefined) {
+  return {
+    by: optionalInteger("by", by, Number.MIN_SAFE_INTEGER),
+    initial: optionalInteger("initial", initial, Number.MIN_SAFE_INTEGER),
+  };
+}
+
 /** Converts `LifeOptions` to HTTP API fields. Throws TypeError if more than one is set. */
 export function expiryFieldsOf({ ttlMs, keepTtl, lease }: LifeOptions) {
+  optional(validateBoolean, "keepTtl", keepTtl);
   const given = [ttlMs !== undefined, keepTtl === true, lease !== undefined].filter(Boolean);
   if (given.length > 1) throw new TypeError("specify at most one of ttlMs, keepTtl and lease");
-  const ttl = keepTtl === true ? "keep" : durationToSeconds("ttlMs", ttlMs);
-  return { ttl, lease: lease === undefined ? undefined : validateLeaseId("lease", lease) };
+  const ttl = keepTtl === true ? "keep" : optional(durationToSeconds, "ttlMs", ttlMs);
+  return { ttl, lease: optional(validateLeaseId, "lease", lease) };
 }
 
 function conditionsOf({ ifVersion, ifRevision }: WriteConditions) {
-  const version = validateInteger("ifVersion", ifVersion);
-  const revision = validateInteger("ifRevision", ifRevision, 1);
+  const version = optionalInteger("ifVersion", ifVersion);
+  const revision = optionalInteger("ifRevision", ifRevision, 1);
   const headers: Record<string, string> = {};
   if (revision !== undefined) headers["if-match"] = `"${revision}"`;
   return { version, headers };

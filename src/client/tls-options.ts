@@ -16,7 +16,7 @@ export function secureContextOf({ ca, cert, key }: TlsOptions): SecureContext | 
   const given = Object.entries({ ca, cert, key }).filter(([, pem]) => pem !== undefined);
   if (given.length === 0) return null;
   // OpenSSL would silently treat a file path as an empty CA list.
-  const named = given.find(([, pem]) => !pem?.includes("-----BEGIN "));
+  const named = given.find(([, pem]) => !String(pem).includes("-----BEGIN "));
   if (named !== undefined) {
     throw new TypeError(`${named[0]} is not PEM: pass the content of the file, not its path`);
   }

@@ -1,62 +1,100 @@
 /** Transactions: comparisons and operations that run atomically at one revision. */
+import {
+  oneOf,
+  onlyFieldOf,
+  optional,
+  optionalInteger,
+  optionalList,
+  type RefusedNames,
+  validateBoolean,
+  validateKey,
+  validateObject,
+  validateOptions,
+  validateString,
+} from "./arguments.ts";
 import type { Caller, CallOptions } from "./caller.ts";
-import { expiryFieldsOf, type LifeOptions } from "./single-keys.ts";
+import { REFUSED_OPTIONS, REFUSED_TXN_FIELDS } from "./refused-names.ts";
+import { expiryFieldsOf, incrementFieldsOf, type LifeOptions } from "./single-keys.ts";
 import {
   type Entry,
   type EntryJson,
   entryFromJson,
   entryOrNull,
-  validateKey,
+  validateEncoding,
   validateLeaseId,
   type Metadata,
   type MetadataJson,
   metadataFromJson,
-  validateString,
   type Value,
   valueToJson,
-  validateInteger,
 } from "./values.ts";
+
+/** An object with exactly one of these fields. */
+type OneOf<Fields> = {
+  [Name in keyof Fields]: Pick<Fields, Name> & {
+    readonly [Other in Exclude<keyof Fields, Name>]?: undefined;
+  };
+}[keyof Fields];
+
+interface KeyFields {
+  readonly key: string;
+  /** With `base64`, `key` holds the bytes of the key in base64. */
+  readonly keyEncoding?: "utf8" | "base64" | undefined;
+}
+
+interface ValueEncoding {
+  /** With `base64`, a string `value` holds the bytes of the value in base64. */
+  readonly encoding?: "utf8" | "base64" | undefined;
+}
 
 /** The operator of a comparison. Defaults to `=`. */
 export type Relation = "=" | "!=" | "<" | ">";
 
-/** A condition on a key. A key that does not exist has version 0 and revisions 0. */
-export type Compare = { readonly key: string; readonly op?: Relation } & (
-  | { readonly version: number }
-  | { readonly modRevision: number }
-  | { readonly createRevision: number }
-  | { readonly lease: number | string }
-  | { readonly value: Value }
-  | { readonly exists: boolean; readonly op?: "=" }
-);
+interface Conditions {
+  readonly version: number;
+  readonly modRevision: number;
+  readonly createRevision: number;
+  readonly lease: number | string;
+  readonly value: Value;
+  readonly exists: boolean;
+}
 
-export interface PutOperation extends LifeOptions {
-  readonly key: string;
+/** One condition on a key. A key that does not exist has version 0 and revisions 0. */
+export type Compare = KeyFields &
+  ValueEncoding &
+  OneOf<Conditions> &
+  ({ readonly op?: "=" } | { readonly op?: Relation; readonly exists?: undefined });
+
+export interface PutOperation extends KeyFields, ValueEncoding, LifeOptions {
   readonly value: Value;
   /** Whether the result has the previous value of the key. */
   readonly previous?: boolean;
 }
 
 /** Reads one key, or all that begin with a prefix. */
-export type GetOperation = ({ readonly key: string } | { readonly prefix: string }) & {
+export type GetOperation = (
+  | (KeyFields & { readonly prefix?: undefined })
+  | { readonly prefix: string; readonly key?: undefined }
+) & {
   /** The maximum number of keys to return, up to 1000. The default, 0, returns all. */
   readonly limit?: number;
   readonly keysOnly?: boolean;
   readonly countOnly?: boolean;
 };
 
-export type Operation =
-  | { readonly put: PutOperation }
-  | { readonly get: GetOperation }
-  | { readonly delete: { readonly key: string; readonly previous?: boolean } }
-  | { readonly deletePrefix: { readonly prefix: string; readonly previous?: boolean } }
-  | {
-      readonly increment: {
-        readonly key: string;
-        readonly by?: number;
-        readonly initial?: number;
-      };
-    };
+interface Operations {
+  readonly put: PutOperation;
+  readonly get: GetOperation;
+  readonly delete: KeyFields & { readonly previous?: boolean; readonly prefix?: undefined };
+  readonly deletePrefix: {
+    readonly prefix: string;
+    readonly previous?: boolean;
+    readonly key?: undefined;
+  };
+  readonly increment: KeyFields & { readonly by?: number; readonly initial?: number };
+}
+
+export type Operation = OneOf<Operations>;
 
 export interface Txn {
   /** If all comparisons hold, `success` runs. Otherwise `failure` runs. */
@@ -99,56 +137,108 @@ interface TxnResultJson {
   readonly results: readonly ResultJson[];
 }
 
+const TXN_FIELDS: readonly string[] = ["compare", "success", "failure"];
+const CONDITIONS = [
+  "version",
+  "modRevision",
+  "createRevision",
+  "lease",
+  "value",
+  "exists",
+] as const;
+const OPERATIONS = ["put", "get", "delete", "deletePrefix", "increment"] as const;
+const validateRelation = oneOf<Relation>("=", "!=", "<", ">");
+
 export async function runTxn(caller: Caller, txn: Txn, options: CallOptions): Promise<TxnResult> {
-  const { compare = [], success = [], failure = [] } = txn;
+  validateOptions(options, REFUSED_OPTIONS.txn);
+  refuseOtherLists(validateObject("a transaction", txn, REFUSED_OPTIONS.txn));
   const json = {
-    compare: compare.map(compareJson),
-    success: success.map(operationJson),
-    failure: failure.map(operationJson),
+    compare: optionalList("compare", txn.compare, compareJson) ?? [],
+    success: optionalList("success", txn.success, operationJson) ?? [],
+    failure: optionalList("failure", txn.failure, operationJson) ?? [],
   };
   const call = { kind: "write", method: "POST", path: "/v1/txn", json } as const;
   const { succeeded, revision, results } = await caller.call<TxnResultJson>(call, options);
   return { succeeded, revision, results: results.map(resultOf) };
 }
 
-function compareJson(compare: Compare) {
-  const named = { key: validateKey("a key", compare.key), op: compare.op };
-  if ("value" in compare) return { ...named, ...valueToJson(compare.value) };
-  if ("exists" in compare) return { ...named, exists: compare.exists };
-  if ("version" in compare)
-    return { ...named, version: validateInteger("version", compare.version) };
-  if ("lease" in compare) return { ...named, lease: validateLeaseId("lease", compare.lease, 0) };
-  if ("modRevision" in compare) {
-    return { ...named, mod_revision: validateInteger("modRevision", compare.modRevision) };
+/** A list of objects under another name holds comparisons or operations that would be dropped. */
+function refuseOtherLists(txn: Txn): void {
+  for (const [name, list] of Object.entries(txn)) {
+    if (TXN_FIELDS.includes(name) || !Array.isArray(list)) continue;
+    if (list.some((item) => typeof item === "object")) {
+      throw new TypeError(`${name} would be ignored: use compare, success or failure`);
+    }
   }
-  return { ...named, create_revision: validateInteger("createRevision", compare.createRevision) };
 }
 
-function operationJson(operation: Operation) {
-  if ("put" in operation) {
-    const { key, value, previous: prev, ...life } = operation.put;
-    return {
-      put: { key: validateKey("a key", key), ...valueToJson(value), ...expiryFieldsOf(life), prev },
-    };
-  }
-  if ("get" in operation) return { get: getJson(operation.get) };
-  if ("delete" in operation) {
-    const { key, previous: prev } = operation.delete;
-    return { delete: { key: validateKey("a key", key), prev } };
-  }
-  if ("deletePrefix" in operation) {
-    const { prefix, previous: prev } = operation.deletePrefix;
-    return { delete_prefix: { prefix: validateString("prefix", prefix), prev } };
-  }
-  const { key, by, initial } = operation.increment;
-  return { increment: { key: validateKey("a key", key), by, initial } };
+function compareJson(name: string, compare: Compare): object {
+  validateObject(name, compare, REFUSED_TXN_FIELDS.comparison);
+  onlyFieldOf("a comparison", compare, CONDITIONS);
+  const { op, version, modRevision, createRevision, lease, value, encoding, exists } = compare;
+  return {
+    ...keyJson(compare),
+    op: optional(validateRelation, "op", op),
+    version: optionalInteger("version", version),
+    mod_revision: optionalInteger("modRevision", modRevision),
+    create_revision: optionalInteger("createRevision", createRevision),
+    ...(lease !== undefined && { lease: validateLeaseId("lease", lease, 0) }),
+    ...(value !== undefined && valueJson({ value, encoding })),
+    exists: optional(validateBoolean, "exists", exists),
+  };
 }
 
-function getJson(get: GetOperation) {
-  const { limit, keysOnly: keys_only, countOnly: count_only } = get;
-  const how = { limit, keys_only, count_only };
-  if ("key" in get) return { key: validateKey("a key", get.key), ...how };
+function operationJson(name: string, operation: Operation): object {
+  validateObject(name, operation, REFUSED_TXN_FIELDS.operation);
+  const kind = onlyFieldOf("an operation", operation, OPERATIONS);
+  validateFields(kind, operation[kind] as object, REFUSED_TXN_FIELDS[kind]);
+  if (operation.put !== undefined) {
+    const { put } = operation;
+    return { put: { ...keyJson(put), ...valueJson(put), ...expiryFieldsOf(put), ...prev(put) } };
+  }
+  if (operation.get !== undefined) return { get: getJson(operation.get) };
+  if (operation.delete !== undefined) {
+    return { delete: { ...keyJson(operation.delete), ...prev(operation.delete) } };
+  }
+  if (operation.deletePrefix !== undefined) {
+    const prefix = validateString("prefix", operation.deletePrefix.prefix);
+    return { delete_prefix: { prefix, ...prev(operation.deletePrefix) } };
+  }
+  const { by, initial } = operation.increment;
+  return { increment: { ...keyJson(operation.increment), ...incrementFieldsOf(by, initial) } };
+}
+
+/** A program may pass an entry that it has read. Its version and revisions are not conditions. */
+function validateFields(name: string, fields: object, refused: RefusedNames): void {
+  validateObject(name, fields);
+  const isEntry = "createRevision" in fields && "modRevision" in fields;
+  const metadata = isEntry && { version: undefined, modRevision: undefined };
+  validateObject(name, { ...fields, ...metadata }, refused);
+}
+
+function getJson(get: GetOperation): object {
+  const how = {
+    limit: optionalInteger("limit", get.limit),
+    keys_only: optional(validateBoolean, "keysOnly", get.keysOnly),
+    count_only: optional(validateBoolean, "countOnly", get.countOnly),
+  };
+  onlyFieldOf("a get", get, ["key", "prefix"]);
+  if (get.key !== undefined) return { ...keyJson(get), ...how };
   return { prefix: validateString("prefix", get.prefix), ...how };
+}
+
+function keyJson({ key, keyEncoding }: KeyFields): object {
+  const isBase64 = optional(validateEncoding, "keyEncoding", keyEncoding) === "base64";
+  return { key: validateKey("a key", key), ...(isBase64 && { key_encoding: "base64" }) };
+}
+
+function valueJson({ value, encoding }: ValueEncoding & { readonly value: Value }): object {
+  const isBase64 = optional(validateEncoding, "encoding", encoding) === "base64";
+  return { ...valueToJson(value), ...(isBase64 && { encoding }) };
+}
+
+function prev({ previous }: { readonly previous?: boolean }): object {
+  return { prev: optional(validateBoolean, "previous", previous) };
 }
 
 function resultOf(result: ResultJson): OperationResult {

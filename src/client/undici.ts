@@ -8,13 +8,13 @@ import untypedRequest from "undici/lib/api/api-request.js";
 // @ts-expect-error Only the main module has types.
 import UntypedAgent from "undici/lib/dispatcher/agent.js";
 
-export type Agent = Pick<FullAgent, "request" | "destroy">;
+export type Agent = Pick<Dispatcher, "request" | "destroy" | "once">;
 
-export type Interceptor = Dispatcher.DispatcherComposeInterceptor;
+type Interceptor = Dispatcher.DispatcherComposeInterceptor;
 
-export function createAgent(options: FullAgent.Options, interceptor?: Interceptor): Agent {
+export function createAgent(options: FullAgent.Options, interceptor?: object): Agent {
   const agent = new (UntypedAgent as typeof FullAgent)(options);
   // The main module would add this method.
   agent.request = untypedRequest as Dispatcher["request"];
-  return interceptor === undefined ? agent : agent.compose(interceptor);
+  return interceptor === undefined ? agent : agent.compose(interceptor as Interceptor);
 }

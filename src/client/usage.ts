@@ -1,7 +1,16 @@
 /** Shows what fills and loads a cluster, and manages prefix quotas. */
+import {
+  oneOf,
+  optional,
+  optionalInteger,
+  validateBoolean,
+  validateOptions,
+  validateString,
+} from "./arguments.ts";
 import type { Caller, CallOptions } from "./caller.ts";
+import { REFUSED_OPTIONS } from "./refused-names.ts";
 import { toCamelCaseKeys } from "./status.ts";
-import { buildQueryString, validateString, validateInteger } from "./values.ts";
+import { buildQueryString, validateEncoding } from "./values.ts";
 
 /** A prefix, or a single key. */
 export interface NamedPrefix {
@@ -82,6 +91,7 @@ export interface Quota extends NamedPrefix, Omit<Sizes, "historyBytes"> {
 }
 
 const QUOTAS = "/v1/quotas";
+const validateGroup = oneOf("prefix", "client");
 
 async function read<Found>(caller: Caller, path: string, options: CallOptions): Promise<Found> {
   return toCamelCaseKeys(
@@ -90,17 +100,19 @@ async function read<Found>(caller: Caller, path: string, options: CallOptions): 
 }
 
 export function usageOf(caller: Caller, options: UsageOptions): Promise<Usage> {
+  validateOptions(options);
   const query = buildQueryString({
-    prefix: validateString("a prefix", options.prefix ?? ""),
-    key_encoding: options.keyEncoding,
-    depth: validateInteger("depth", options.depth, 1),
-    limit: validateInteger("limit", options.limit, 1),
+    prefix: optional(validateString, "prefix", options.prefix) ?? "",
+    key_encoding: optional(validateEncoding, "keyEncoding", options.keyEncoding),
+    depth: optionalInteger("depth", options.depth, 1),
+    limit: optionalInteger("limit", options.limit, 1),
   });
   return read(caller, `/v1/usage${query}`, options);
 }
 
 export function topOf(caller: Caller, by: "prefix" | "client", options: CallOptions): Promise<Top> {
-  return read(caller, `/v1/top${buildQueryString({ by })}`, options);
+  const query = buildQueryString({ by: optional(validateGroup, "by", by) });
+  return read(caller, `/v1/top${query}`, options);
 }
 
 /** Limits on prefixes. A write that would exceed one fails with NO_SPACE. Requires an operator. */
@@ -119,11 +131,9 @@ export class Quotas {
   /** Creates a quota, or replaces the one with the same prefix and `eachChild`. */
   async set(prefix: string, options: QuotaOptions): Promise<void> {
     const json = {
-      prefix: validateString("a prefix", prefix),
-      key_encoding: options.keyEncoding,
-      each_child: options.eachChild,
-      max_bytes: validateInteger("maxBytes", options.maxBytes),
-      max_keys: validateInteger("maxKeys", options.maxKeys),
+      ...quotaFieldsOf(prefix, options),
+      max_bytes: optionalInteger("maxBytes", options.maxBytes),
+      max_keys: optionalInteger("maxKeys", options.maxKeys),
     };
     await this.#caller.call({ kind: "write", method: "PUT", path: QUOTAS, json }, options);
   }
@@ -136,11 +146,8 @@ export class Quotas {
     prefix: string,
     options: Omit<QuotaOptions, "maxBytes" | "maxKeys"> = {},
   ): Promise<number> {
-    const query = {
-      prefix: validateString("a prefix", prefix),
-      key_encoding: options.keyEncoding,
-      each_child: options.eachChild?.toString(),
-    };
+    const fields = quotaFieldsOf(prefix, options);
+    const query = { ...fields, each_child: fields.each_child?.toString() };
     const call = {
       kind: "write",
       method: "DELETE",
@@ -148,4 +155,14 @@ export class Quotas {
     } as const;
     return (await this.#caller.call<{ deleted: number }>(call, options)).deleted;
   }
+}
+
+/** Validates the arguments, and returns the fields that identify a quota. */
+function quotaFieldsOf(prefix: string, options: QuotaOptions) {
+  validateOptions(options, REFUSED_OPTIONS.quota);
+  return {
+    prefix: validateString("prefix", prefix),
+    key_encoding: optional(validateEncoding, "keyEncoding", options.keyEncoding),
+    each_child: optional(validateBoolean, "eachChild", options.eachChild),
+  };
 }

@@ -1,9 +1,20 @@
 /** Users, roles and tokens of a cluster. */
+import {
+  durationToSeconds,
+  oneOf,
+  onlyFieldOf,
+  optional,
+  optionalList,
+  validateBoolean,
+  validateKey,
+  validateObject,
+  validateString,
+} from "./arguments.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 import type { HttpRequest } from "./http-client.ts";
+import { REFUSED_OPTIONS } from "./refused-names.ts";
 import { toCamelCaseKeys } from "./status.ts";
-import { validateKey } from "./values.ts";
 
 /** One key, all keys with a prefix, or the keys from `start` up to, but not including, `end`. */
 export type PermissionRange =
@@ -53,6 +64,7 @@ export interface AuthStatus {
 
 const AUTH = "/v1/auth";
 const TOKENS = "/v1/tokens";
+const validateRight = oneOf("read", "write", "readwrite");
 
 /** Manages users, roles and tokens. Requires the role root, except for a user's own tokens. */
 export class Users {
@@ -68,7 +80,8 @@ export class Users {
 
   /** Enables authentication for all requests. `password`, if given, becomes root's password. */
   async enable(password?: string, options: CallOptions = {}): Promise<void> {
-    await this.#change({ method: "PUT", path: AUTH, json: { enabled: true, password } }, options);
+    const json = { enabled: true, password: optional(validateString, "password", password) };
+    await this.#change({ method: "PUT", path: AUTH, json }, options);
   }
 
   async disable(options: CallOptions = {}): Promise<void> {
@@ -87,18 +100,18 @@ export class Users {
 
   /** Adds one role to a user, and keeps its other roles. */
   async grantRole(name: string, role: string, options: CallOptions = {}): Promise<User> {
-    const json = { grant: role };
+    const json = { grant: validateKey("a role", role) };
     return this.#change({ method: "PATCH", path: pathOf("users", name), json }, options);
   }
 
   /** Removes one role from a user. Rejects with ROLE_NOT_GRANTED if the user does not have it. */
   async revokeRole(name: string, role: string, options: CallOptions = {}): Promise<User> {
-    const json = { revoke: role };
+    const json = { revoke: validateKey("a role", role) };
     return this.#change({ method: "PATCH", path: pathOf("users", name), json }, options);
   }
 
   /** Creates a user, or updates the given fields of an existing one. */
-  put(
+  async put(
     name: string,
     json: {
       readonly password?: string | undefined;
@@ -106,6 +119,9 @@ export class Users {
     },
     options: CallOptions = {},
   ): Promise<User> {
+    validateObject("a user", json);
+    optional(validateString, "password", json.password);
+    optionalList("roles", json.roles, validateKey);
     return this.#change({ method: "PUT", path: pathOf("users", name), json }, options);
   }
 
@@ -126,6 +142,7 @@ export class Users {
 
   /** Adds one permission to a role. It replaces an existing one for the same keys. */
   async grantPermission(role: string, grant: Permission, options: CallOptions = {}): Promise<Role> {
+    validatePermission("a permission", grant);
     return this.#change({ method: "PATCH", path: pathOf("roles", role), json: { grant } }, options);
   }
 
@@ -135,16 +152,20 @@ export class Users {
     range: PermissionRange,
     options: CallOptions = {},
   ): Promise<Role> {
+    validateRange("a range", range);
     // Drops `right`, because the caller may pass a whole permission from `getRole`.
     const json = { revoke: { ...range, right: undefined } };
     return this.#change({ method: "PATCH", path: pathOf("roles", role), json }, options);
   }
 
   /** Creates a role, or replaces all its permissions. */
-  putRole(
-    { name, ...json }: Omit<Role, "operator"> & Partial<Role>,
+  async putRole(
+    role: Omit<Role, "operator"> & Partial<Role>,
     options: CallOptions = {},
   ): Promise<Role> {
+    const { name, ...json } = validateObject("a role", role);
+    optionalList("permissions", json.permissions, validatePermission);
+    optional(validateBoolean, "operator", json.operator);
     return this.#change({ method: "PUT", path: pathOf("roles", name), json }, options);
   }
 
@@ -161,10 +182,13 @@ export class Users {
 
   /** Creates an API token. Its secret is returned only by this call. */
   async createToken(
-    { ttlMs, ...about }: NewToken = {},
+    token: NewToken = {},
     options: CallOptions = {},
   ): Promise<Token & { readonly token: string }> {
-    const ttl = ttlMs === undefined ? undefined : ttlMs / 1_000;
+    const { ttlMs, ...about } = validateObject("a token", token, REFUSED_OPTIONS.expiring);
+    optional(validateKey, "user", about.user);
+    optional(validateString, "purpose", about.purpose);
+    const ttl = optional(durationToSeconds, "ttlMs", ttlMs);
     const call = { kind: "once", method: "POST", path: TOKENS, json: { ...about, ttl } } as const;
     return toCamelCaseKeys(await this.#caller.call<object>(call, options)) as Token & {
       token: string;
@@ -189,6 +213,18 @@ export class Users {
   #change<Body>(change: HttpRequest, options: CallOptions): Promise<Body> {
     return this.#caller.call<Body>({ kind: "idempotent", ...change }, options);
   }
+}
+
+function validatePermission(name: string, permission: Permission): void {
+  validateRange(name, permission);
+  validateRight("right", permission.right);
+}
+
+function validateRange(name: string, range: PermissionRange): void {
+  const fields: Partial<Record<"key" | "prefix" | "start" | "end", unknown>> = range;
+  const field = onlyFieldOf(name, validateObject(name, fields), ["key", "prefix", "start"]);
+  validateString(field, fields[field]);
+  optional(validateString, "end", fields.end);
 }
 
 function pathOf(kind: "users" | "roles" | "tokens", name: string): string {

@@ -1,5 +1,7 @@
 /** Validates keys and values, and converts them to and from the JSON of the HTTP API. */
 import { Buffer } from "node:buffer";
+import { isDate, isUint8Array } from "node:util/types";
+import { oneOf, validateInteger, validateKey, validateString, wrongType } from "./arguments.ts";
 
 /** A string, stored as UTF-8, or bytes. The server's default size limit is 1.5 MiB. */
 export type Value = string | Uint8Array;
@@ -81,21 +83,27 @@ export function metadataFromJson(json: MetadataJson): Metadata {
 
 /** A value in JSON. Throws TypeError if it cannot be stored. */
 export function valueToJson(value: Value): { value: string; encoding?: "base64" } {
-  if (value instanceof Uint8Array) {
+  if (isUint8Array(value)) {
     const { buffer, byteOffset, length } = value;
     return {
       value: Buffer.from(buffer, byteOffset, length).toString("base64"),
       encoding: "base64",
     };
   }
-  return { value: validateString("a value that is not a Uint8Array", value) };
+  return { value: validateText(value) };
 }
 
 /** The bytes of a value. Throws TypeError if it cannot be stored. */
 export function valueToBytes(value: Value): Uint8Array {
-  if (value instanceof Uint8Array) return value;
-  return Buffer.from(validateString("a value that is not a Uint8Array", value), "utf8");
+  return isUint8Array(value) ? value : Buffer.from(validateText(value), "utf8");
 }
+
+function validateText(value: unknown): string {
+  if (typeof value === "string") return validateString("a value", value);
+  throw wrongType("a value", "a string or a Uint8Array", value);
+}
+
+export const validateEncoding = oneOf("utf8", "base64");
 
 /** Builds the path of a key. The key is escaped as one segment, including its slashes. */
 export function keyPath(route: "kv" | "locks", key: string): string {
@@ -111,12 +119,6 @@ export function buildQueryString(
   return text.length === 0 ? "" : `?${text.join("&")}`;
 }
 
-/** Returns `value`. Throws TypeError unless it is undefined or an integer of at least `min`. */
-export function validateInteger<T extends number | undefined>(name: string, value: T, min = 0): T {
-  if (value === undefined || (Number.isSafeInteger(value) && value >= min)) return value;
-  throw new TypeError(`${name} must be a whole number of at least ${min}, not ${value}`);
-}
-
 /** Validates a lease ID, and returns a number below 2^53, or else a string. Throws TypeError. */
 export function validateLeaseId(name: string, id: number | string, min = 1): number | string {
   if (typeof id !== "string") return validateInteger(name, id, min);
@@ -127,29 +129,9 @@ export function validateLeaseId(name: string, id: number | string, min = 1): num
   return Number.isSafeInteger(number) ? validateInteger(name, number, min) : String(BigInt(id));
 }
 
-/** Converts milliseconds to seconds for the HTTP API. Throws TypeError for an invalid duration. */
-export function durationToSeconds(name: string, ms: number | undefined): number | undefined {
-  if (ms === undefined) return ms;
-  if (Number.isFinite(ms) && ms >= 0) return ms / 1_000;
-  throw new TypeError(`${name} must be a number of milliseconds, not ${ms}`);
-}
-
 /** Converts a Date to RFC 3339. The server checks strings. Throws TypeError for anything else. */
 export function timeToString(name: string, time: Date | string | undefined): string | undefined {
   if (time === undefined || typeof time === "string") return time;
-  if (time instanceof Date && !Number.isNaN(time.getTime())) return time.toISOString();
+  if (isDate(time) && !Number.isNaN(time.getTime())) return time.toISOString();
   throw new TypeError(`${name} must be a valid Date or an RFC 3339 string`);
-}
-
-/** Returns `value`. Throws TypeError unless it is a well-formed Unicode string. */
-export function validateString(name: string, value: unknown): string {
-  if (typeof value === "string" && value.isWellFormed()) return value;
-  throw new TypeError(`${name} must be a string without unpaired surrogates`);
-}
-
-/** Validates a key or lock name. Throws TypeError unless it is a non-empty, well-formed string. */
-export function validateKey(name: string, value: unknown): string {
-  const text = validateString(name, value);
-  if (text !== "") return text;
-  throw new TypeError(`${name} must not be empty`);
 }

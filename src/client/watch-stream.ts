@@ -96,10 +96,11 @@ function confirmationOf({ event, data }: EventSourceMessage): Pick<Batch, "confi
 }
 
 /** Decodes one event. Returns null for an unknown event type. */
-export function decodeEvent({
-  event: type = "message",
-  data,
-}: EventSourceMessage): WatchEvent | null {
+export function decodeEvent(message: {
+  readonly event?: string | undefined;
+  readonly data: string;
+}): WatchEvent | null {
+  const { event: type = "message", data } = message;
   const fields = parseFields(data);
   switch (type) {
     case "put":

@@ -4,15 +4,26 @@
  * A watch tracks the last revision that it has fully delivered, and resumes after it on any node.
  * The initial keys are listed at one revision, which is the first resume point.
  */
+import {
+  oneOf,
+  optional,
+  optionalInteger,
+  validateBoolean,
+  validateKey,
+  validateList,
+  validateOptions,
+  validateString,
+} from "./arguments.ts";
+import { watchCall } from "./call.ts";
 import type { Caller } from "./caller.ts";
 import { now } from "./clock.ts";
 import { isTransient, QuorateError } from "./error.ts";
 import type { HttpRequest, HttpStream } from "./http-client.ts";
 import { LinkedController } from "./linked-controller.ts";
 import { listAll, listPage, type RangeOptions } from "./lists.ts";
-import { backoffMs, pause } from "./retries.ts";
+import { backoffMs, pauseWhileOpen } from "./retries.ts";
 import { CONFIRM_HEADER, type Confirmation } from "./revision-probe.ts";
-import { validateKey, buildQueryString, validateString, validateInteger } from "./values.ts";
+import { buildQueryString } from "./values.ts";
 import { type Batch, decodeBatches, putEventOf, type WatchEvent } from "./watch-stream.ts";
 
 export type WatchEventKind = "put" | "delete" | "expire";
@@ -81,7 +92,7 @@ interface Start {
 /** Error codes for a lost resume point, after a compaction, restore or cluster replacement. */
 const POSITION_LOST: ReadonlySet<string> = new Set(["REVISION_COMPACTED", "REVISION_IN_FUTURE"]);
 
-const KINDS: readonly unknown[] = ["put", "delete", "expire"];
+const validateKind = oneOf<WatchEventKind>("put", "delete", "expire");
 
 /**
  * Returns an iterator that starts the watch on its first `next`. Throws TypeError for invalid
@@ -173,7 +184,7 @@ export async function* batchesOf(
     }
     hooks?.onDisconnect();
     failures += 1;
-    await pause(backoffMs(failures), signal);
+    await pauseWhileOpen(backoffMs(failures), caller.closed, signal);
   }
 }
 
@@ -210,7 +221,7 @@ async function* currentKeys(
   const revision = await currentRevision(caller, options, signal);
   if (isReset) yield { type: "reset", revision };
   if (events === undefined || events.includes("put")) {
-    for await (const entry of listAll(caller, { ...range, revision, signal })) {
+    for await (const entry of listAll(caller, { ...range, revision, ...watchCall(signal) })) {
       yield putEventOf(entry, null);
     }
   }
@@ -228,9 +239,10 @@ async function* currentKeys(
 async function currentCluster(caller: Caller, signal: AbortSignal): Promise<string | null> {
   const call = { kind: "read", method: "GET", path: "/v1/cluster" } as const;
   try {
-    const { cluster_id: id } = await caller.call<{ readonly cluster_id?: string }>(call, {
-      signal,
-    });
+    const { cluster_id: id } = await caller.call<{ readonly cluster_id?: string }>(
+      call,
+      watchCall(signal),
+    );
     return id ?? null;
   } catch (error) {
     if (error instanceof QuorateError && !isTransient(error)) return null;
@@ -246,7 +258,12 @@ async function currentRevision(
   options: WatchOptions,
   signal: AbortSignal,
 ): Promise<number> {
-  const page = await listPage(caller, { ...rangeOf(options), limit: 1, keysOnly: true, signal });
+  const page = await listPage(caller, {
+    ...rangeOf(options),
+    limit: 1,
+    keysOnly: true,
+    ...watchCall(signal),
+  });
   return page.revision;
 }
 
@@ -264,18 +281,22 @@ function requestOf(options: InternalWatchOptions, position: Position): HttpReque
   return { method: "GET", path: `/v1/watch${query}`, headers: { ...resume, ...confirm } };
 }
 
-export function checkOptions({ key, prefix, since, initial, events }: WatchOptions): void {
+export function checkOptions(options: WatchOptions): void {
+  validateOptions(options);
+  const { key, prefix, since, initial, events, previous } = options;
   if ((key === undefined) === (prefix === undefined)) {
     throw new TypeError("specify either key or prefix; an empty prefix matches all keys");
   }
-  if (key !== undefined) validateKey("key", key);
-  if (prefix !== undefined) validateString("prefix", prefix);
-  validateInteger("since", since);
+  optional(validateKey, "key", key);
+  optional(validateString, "prefix", prefix);
+  optionalInteger("since", since);
+  optional(validateBoolean, "initial", initial);
+  optional(validateBoolean, "previous", previous);
   if (initial === true && since !== undefined) {
     throw new TypeError("initial cannot be combined with since");
   }
   if (events === undefined) return;
-  if (events.length === 0 || !events.every((kind) => KINDS.includes(kind))) {
+  if (validateList("events", events, validateKind).length === 0) {
     throw new TypeError("events must list one or more of put, delete and expire");
   }
   if (initial === true && !events.includes("put")) {

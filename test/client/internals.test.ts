@@ -1,17 +1,11 @@
 /** Unit tests of the client's retries, values, errors and event decoding. */
 import { Readable } from "node:stream";
 import { describe, expect, test } from "vitest";
+import { durationToSeconds, validateInteger } from "../../src/client/arguments.ts";
 import { connectTimeoutMs } from "../../src/client/http-client.ts";
 import { parseError, isTransient, QuorateError } from "../../src/client/error.ts";
 import { backoffMs, RetryBudget } from "../../src/client/retries.ts";
-import {
-  entryFromJson,
-  keyPath,
-  buildQueryString,
-  durationToSeconds,
-  valueToJson,
-  validateInteger,
-} from "../../src/client/values.ts";
+import { entryFromJson, keyPath, buildQueryString, valueToJson } from "../../src/client/values.ts";
 import { type Batch, decodeBatches } from "../../src/client/watch-stream.ts";
 import { FIXED_RULES } from "../../src/core/kv/rules.ts";
 
@@ -65,7 +59,6 @@ describe("values", () => {
 
   test("milliseconds become seconds", () => {
     expect(durationToSeconds("t", 250)).toBe(0.25);
-    expect(durationToSeconds("t", undefined)).toBeUndefined();
     expect(() => durationToSeconds("t", -1)).toThrow(TypeError);
   });
 });

@@ -1,33 +1,22 @@
 /** A client with many requests in progress, whose node fails. The nodes are scripted servers. */
-import { once } from "node:events";
-import { createServer, type ServerResponse } from "node:http";
-import type { AddressInfo } from "node:net";
+import type { ServerResponse } from "node:http";
 import { expect, onTestFinished, test } from "vitest";
 import { Caller } from "../../src/client/caller.ts";
 import { QuorateError } from "../../src/client/error.ts";
 import { until } from "../support/until.ts";
+import { respond, serve } from "./scripted-node.ts";
 
 const READ = { kind: "read", method: "GET", path: "/" } as const;
 /** More than the retry budget allows in a burst. */
 const CALLS = 150;
-
-function respond(response: ServerResponse, body: unknown, status = 200): void {
-  response.writeHead(status, { "quorate-node": "n1" }).end(JSON.stringify(body));
-}
-
-async function serve(handle: (response: ServerResponse) => void): Promise<string> {
-  const server = createServer((_, response) => handle(response)).listen(0, "127.0.0.1");
-  onTestFinished(() => void server.close());
-  await once(server, "listening");
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-}
 
 /** The first node holds its requests until the test ends them. The second responds at once. */
 async function twoNodes(): Promise<{ caller: Caller; held: ServerResponse[] }> {
   const held: ServerResponse[] = [];
   const first = await serve((response) => held.push(response));
   const second = await serve((response) => respond(response, "second"));
-  const caller = new Caller({ endpoints: [first, second], timeoutMs: 300_000 });
+  const endpoints = [first, second];
+  const caller = new Caller({ endpoints, timeoutMs: 300_000, maxConnections: CALLS });
   onTestFinished(() => caller.close());
   return { caller, held };
 }

@@ -35,7 +35,8 @@ function cluster(ttlMs = TTL_MS) {
   const granted = { id: 1, ttl_ms: ttlMs, token: 1, key: "k" };
   const renew = vi.fn(async (_options) => granted);
   const call = async ({ method }, options) => (method === "PUT" ? renew(options) : granted);
-  return { caller: { call } as unknown as Caller, renew };
+  const closed = new AbortController().signal;
+  return { caller: { call, closed } as unknown as Caller, renew };
 }
 
 /** Each returns a signal that aborts on a loss. */

@@ -1,0 +1,89 @@
+/** The state of a call across its attempts, and their timing. */
+import type { Call, Lane } from "./call.ts";
+import { combineFailures } from "./call-failures.ts";
+import { now } from "./clock.ts";
+import { isTransient, QuorateError } from "./error.ts";
+
+/** The minimum wait for an attempt before the next. Normally that is half of the remaining time. */
+const ATTEMPT_MIN_MS = 1_000;
+/**
+ * The minimum time left for a retry, or for a request that has waited for a connection. If it timed
+ * out, it would turn a definite failure into an unknown outcome.
+ */
+const TIME_LEFT_MIN_MS = 100;
+/**
+ * How long a write is retried after an attempt with an unknown outcome. This is half of the minimum
+ * time for which the cluster retains idempotency keys.
+ */
+export const WRITE_RETRY_MAX_MS = 30_000;
+/** The maximum wait for one write attempt, which leaves time for a retry. */
+const WRITE_ATTEMPT_MAX_MS = WRITE_RETRY_MAX_MS / 2;
+
+/** A call that has no response yet. */
+export interface PendingCall<Body = unknown> {
+  readonly call: Call;
+  readonly lane: Lane;
+  readonly timeoutMs: number;
+  /** The deadline of the call, by `now()`. */
+  endsAt: number;
+  readonly hedgeMs: number | undefined;
+  readonly signal: AbortSignal;
+  readonly failures: QuorateError[];
+  /** The indexes of the endpoints that the latest attempts could not reach. */
+  readonly unreachable: Set<number>;
+  /** Attempts that continue beside later ones. On a slow cluster, the first one ends first. */
+  readonly slow: Promise<unknown>[];
+  /** Ends the call with the result of a slow attempt. */
+  readonly late: { resolve(body: Body): void; reject(error: QuorateError): void };
+}
+
+/** The latest time, by `now()`, at which a delayed attempt may start. */
+export function latestStartOf(call: Pick<PendingCall, "endsAt" | "timeoutMs">): number {
+  return call.endsAt - Math.min(TIME_LEFT_MIN_MS, call.timeoutMs / 10);
+}
+
+/** The timeout of the next attempt, and how long it runs alone. */
+export function attemptTimes(pending: PendingCall): { timeoutMs: number; hedgeMs: number } {
+  const { kind, waitMs = 0 } = pending.call;
+  const timeoutMs = Math.ceil(Math.max(1, pending.endsAt - now()));
+  if (kind === "once") return { timeoutMs, hedgeMs: timeoutMs };
+  const halfMs = Math.ceil(waitMs + Math.max((timeoutMs - waitMs) / 2, ATTEMPT_MIN_MS));
+  const hedgeMs = Math.min(halfMs, pending.hedgeMs ?? halfMs);
+  if (kind === "release") {
+    // The retry budget does not apply, so the doubling limits the attempts in progress.
+    return { timeoutMs, hedgeMs: Math.min(hedgeMs, ATTEMPT_MIN_MS * 2 ** pending.slow.length) };
+  }
+  if (kind === "write") {
+    return {
+      timeoutMs: Math.min(timeoutMs, WRITE_RETRY_MAX_MS),
+      hedgeMs: Math.min(hedgeMs, WRITE_ATTEMPT_MAX_MS),
+    };
+  }
+  // Without an idempotency key, an attempt that outlives its call could undo a later change.
+  const mayOverlap = kind === "read" || pending.hedgeMs !== undefined;
+  return { timeoutMs: mayOverlap ? timeoutMs : Math.min(timeoutMs, halfMs), hedgeMs };
+}
+
+export async function isPendingAfter(attempt: Promise<unknown>, ms: number): Promise<boolean> {
+  const { promise, resolve } = Promise.withResolvers<boolean>();
+  const timer = setTimeout(resolve, ms, true);
+  return Promise.race([attempt.then(() => false), promise]).finally(() => clearTimeout(timer));
+}
+
+/** Lets an attempt continue. It counts as `timeout` until it ends, and may still end the call. */
+export function keepSlowAttempt<Body>(
+  pending: PendingCall<Body>,
+  attempt: Promise<Body>,
+  timeout: QuorateError,
+): void {
+  const { failures, call, late, signal } = pending;
+  failures.push(timeout);
+  const onError = (error: unknown): void => {
+    if (signal.aborted || !(error instanceof QuorateError)) return;
+    failures[failures.indexOf(timeout)] = error;
+    if (isTransient(error)) return;
+    // The latest attempt may still be running.
+    late.reject(combineFailures([...failures, timeout, error], call));
+  };
+  pending.slow.push(attempt.then((body) => late.resolve(body), onError));
+}

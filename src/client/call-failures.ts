@@ -1,0 +1,49 @@
+/** The errors with which a call ends. */
+import type { Call } from "./call.ts";
+import type { Endpoint } from "./endpoint.ts";
+import { isTransient, type Outcome, QuorateError } from "./error.ts";
+
+/**
+ * Statuses that the cluster returns before it checks the idempotency key, so an earlier attempt may
+ * have been applied: authentication, permission, host name and quota errors.
+ */
+const INCONCLUSIVE_STATUSES = new Set([401, 403, 421, 507]);
+
+/**
+ * Combines the failures of all attempts into one error. If the last failure is transient, an
+ * earlier attempt with an unknown outcome may have been applied. Most other failures are
+ * definitive, because the cluster returns the same result for the same idempotency key.
+ */
+export function combineFailures(
+  failures: readonly QuorateError[],
+  { kind }: Pick<Call, "kind">,
+): QuorateError {
+  const last = failures.at(-1);
+  if (last === undefined) throw new TypeError("there was no failure");
+  const isInconclusive =
+    isTransient(last) || last.code === "CLOSED" || INCONCLUSIVE_STATUSES.has(last.status);
+  const isSettled = kind === "write" && !isInconclusive;
+  const decisive = isSettled ? [last] : failures;
+  const isUnknown = kind !== "read" && decisive.some(({ outcome }) => outcome === "unknown");
+  const { code, retryable, status, details } = last;
+  const outcome = isUnknown ? "unknown" : "not_applied";
+  if (failures.length === 1 && outcome === last.outcome) return last;
+  const message = [...new Set(failures.map((failure) => failure.message))].join("; ");
+  return new QuorateError(message, { code, outcome, retryable, status, details, cause: last });
+}
+
+export function timeoutError({ url }: Endpoint): QuorateError {
+  const facts = { code: "NO_ANSWER", outcome: "unknown", retryable: true } as const;
+  return new QuorateError(`${url}: the request timed out`, facts);
+}
+
+export function closedError(outcome: Outcome): QuorateError {
+  return new QuorateError("the client is closed", { code: "CLOSED", outcome, retryable: false });
+}
+
+export function queueTimeoutError(limit: number): QuorateError {
+  const facts = { code: "NO_ANSWER", outcome: "not_applied", retryable: true } as const;
+  const advice = "make fewer calls at once, or raise timeoutMs or maxConnections";
+  const text = `the request timed out while it waited for one of ${limit} connections`;
+  return new QuorateError(`${text}: ${advice}`, facts);
+}

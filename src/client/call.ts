@@ -1,0 +1,57 @@
+/** A request to a cluster with its retry policy, and the options of a call. */
+import { validateOptions } from "./arguments.ts";
+import type { HttpRequest } from "./http-client.ts";
+
+/** Options of every call. */
+export interface CallOptions {
+  /** Overrides the client's timeout for this request, including retries. At most five minutes. */
+  readonly timeoutMs?: number | undefined;
+  /** Aborts the request, which rejects with the signal's reason. A write may still be applied. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Each lane has its own connections, so a call waits only for calls of the same lane.
+ *
+ * - `ordinary`: all calls that the other lanes do not name.
+ * - `upkeep`: renewals and releases.
+ * - `locking`: requests for a lock that do not wait for it.
+ * - `unlimited`: the calls of a watch or of a wait for a lock. Each of those holds a connection for
+ *   a long time anyway, and sends one request at a time.
+ */
+export type Lane = "ordinary" | "upkeep" | "locking" | "unlimited";
+
+/** The options that only the client's own calls set. */
+export interface InternalCallOptions extends CallOptions {
+  /** For a renewal: after this long without a response, another attempt starts beside the first. */
+  readonly hedgeMs?: number | undefined;
+  /** The default is `ordinary`. */
+  readonly connectionLane?: Lane;
+}
+
+/** Adds a lane to a caller's options. Throws TypeError if they are invalid. */
+export function inLane(connectionLane: Lane, options: InternalCallOptions): InternalCallOptions {
+  validateOptions(options);
+  const { timeoutMs, signal, hedgeMs } = options;
+  return { timeoutMs, signal, hedgeMs, connectionLane };
+}
+
+/** The options of the reads that a watch or a followed value makes. */
+export function watchCall(signal: AbortSignal): InternalCallOptions {
+  return { signal, connectionLane: "unlimited" };
+}
+
+/** A request with its retry policy. */
+export interface Call extends HttpRequest {
+  /**
+   * - `read` changes nothing.
+   * - `write` gets an idempotency key.
+   * - `idempotent` has the same effect when it is done twice, such as a renewal.
+   * - `release` also does no harm if it arrives late. Other clients wait for it, so it is retried
+   *   until its timeout, even while all nodes refuse connections.
+   * - `once` must not reach a node twice.
+   */
+  readonly kind: "read" | "write" | "idempotent" | "release" | "once";
+  /** How long the node may block before it responds, as for a lock. Extends the timeout. */
+  readonly waitMs?: number;
+}

@@ -1,0 +1,210 @@
+/** Parallel calls share a bounded number of connections. The nodes are scripted servers. */
+import type { ServerResponse } from "node:http";
+import { describe, expect, test } from "vitest";
+import { until } from "../support/until.ts";
+import { clientOf, deadUrls } from "./fixtures.ts";
+import { respond, serve } from "./scripted-node.ts";
+
+const LIMIT = 4;
+const PATIENT = { maxConnections: LIMIT, timeoutMs: 300_000 };
+const LASTING = { ttlMs: 3_600_000 };
+/** A response that suits every call of these tests. */
+const BODY = {
+  id: 7,
+  ttl_ms: LASTING.ttlMs,
+  token: 9,
+  key: "k",
+  items: [],
+  prefixes: [],
+  cursor: null,
+  revision: 1,
+};
+
+/** A node that holds the requests that match, and responds to all others at once. */
+async function nodeThatHolds(pattern: RegExp) {
+  const held: ServerResponse[] = [];
+  const requests: string[] = [];
+  const sockets = new Set();
+  const url = await serve((response) => {
+    const request = `${response.req.method} ${response.req.url}`;
+    requests.push(request);
+    sockets.add(response.socket);
+    if (pattern.test(request)) held.push(response);
+    else respond(response, BODY);
+  });
+  const holds = (count: number) => until(`${count} requests are held`, () => held.length >= count);
+  return { url, held, requests, sockets, holds };
+}
+
+/** Starts calls whose errors a test may ignore. */
+function many(count: number, call: (at: number) => Promise<unknown>): Promise<unknown>[] {
+  return Array.from({ length: count }, (_, at) => call(at).catch((error) => error));
+}
+
+test.each(
+  Object.entries({
+    reads: (client) => client.get("k"),
+    writes: (client) => client.put("k", "v"),
+    "status calls": (client) => client.statusOf(client.endpoints[0]),
+    renewals: (_, lease) => lease.renew(),
+    "locks without a wait": (client) => client.withLock("l", LASTING, () => {}),
+  }),
+)("300 parallel %s succeed on few connections", async (name, call) => {
+  const node = await nodeThatHolds(/^$/);
+  const client = clientOf({ endpoints: [node.url], ...PATIENT });
+  const lease = await client.leases.find(7);
+  await Promise.all(Array.from({ length: 300 }, () => call(client, lease)));
+  // The release of a lock does not share the connections of its acquisition.
+  expect(node.sockets.size).toBeLessThanOrEqual(name.startsWith("locks") ? 2 * LIMIT : LIMIT);
+});
+
+test("the default is 64 connections to a node", async () => {
+  const node = await nodeThatHolds(/^$/);
+  const client = clientOf({ endpoints: [node.url], timeoutMs: PATIENT.timeoutMs });
+  await Promise.all(Array.from({ length: 300 }, () => client.get("k")));
+  expect(node.sockets.size).toBeLessThanOrEqual(64);
+});
+
+test("waiting calls are sent in order", async () => {
+  const node = await nodeThatHolds(/^$/);
+  const client = clientOf({ endpoints: [node.url], ...PATIENT, maxConnections: 1 });
+  await Promise.all(many(20, (at) => client.put(`${at}`, "v")));
+  expect(node.requests).toEqual(Array.from({ length: 20 }, (_, at) => `PUT /v1/kv/${at}`));
+});
+
+describe("a call that ends while it waits for a connection", () => {
+  async function busyClient() {
+    const node = await nodeThatHolds(/busy/);
+    const client = clientOf({ endpoints: [node.url], ...PATIENT });
+    const busy = many(LIMIT, () => client.put("busy", "v"));
+    await node.holds(LIMIT);
+    return { node, client, busy };
+  }
+
+  test("times out as not applied, and is never sent", async () => {
+    const { node, client, busy } = await busyClient();
+    await expect(client.put("late", "v", { timeoutMs: 50 })).rejects.toMatchObject({
+      code: "NO_ANSWER",
+      outcome: "not_applied",
+      retryable: true,
+      message: expect.stringContaining("maxConnections"),
+    });
+    for (const response of node.held) respond(response, BODY);
+    await Promise.all([...busy, client.put("next", "v")]);
+    expect(node.requests.slice(LIMIT)).toEqual(["PUT /v1/kv/next"]);
+  });
+
+  test("rejects with the reason of its signal", async () => {
+    const { client } = await busyClient();
+    const stop = new AbortController();
+    const waiting = client.put("late", "v", { signal: stop.signal });
+    stop.abort("enough");
+    await expect(waiting).rejects.toBe("enough");
+  });
+
+  test("is not applied if the client is closed, unlike the calls that were sent", async () => {
+    const { client, busy } = await busyClient();
+    const [waiting] = many(1, () => client.put("late", "v"));
+    await client.close();
+    expect(await waiting).toMatchObject({ code: "CLOSED", outcome: "not_applied" });
+    expect(await busy[0]).toMatchObject({ code: "CLOSED", outcome: "unknown" });
+  });
+
+  test("has an unknown outcome if an earlier attempt was sent", async () => {
+    const node = await nodeThatHolds(/./);
+    const client = clientOf({ endpoints: [node.url], ...PATIENT, maxConnections: 1 });
+    const [first] = many(1, () => client.put("first", "v"));
+    void many(1, () => client.put("second", "v"));
+    await node.holds(1);
+    node.held[0].destroy();
+    await node.holds(2);
+    await client.close();
+    expect(await first).toMatchObject({ code: "CLOSED", outcome: "unknown" });
+  });
+});
+
+test("when a burst times out, the calls that only waited are not applied", async () => {
+  const node = await nodeThatHolds(/./);
+  const client = clientOf({ endpoints: [node.url], ...PATIENT, timeoutMs: 2_000 });
+  const errors = await Promise.all(many(100, (at) => client.put(`${at}`, "v")));
+  const unknown = errors.flatMap(({ outcome }, at) =>
+    outcome === "unknown" ? [`PUT /v1/kv/${at}`] : [],
+  );
+  expect(unknown).toEqual(expect.arrayContaining(node.requests));
+  expect(unknown.length).toBeLessThan(50);
+});
+
+test("waiting calls move to the next node if theirs is silent", async () => {
+  const [frozen, healthy] = [await nodeThatHolds(/./), await nodeThatHolds(/^$/)];
+  const client = clientOf({ endpoints: [frozen.url, healthy.url], ...PATIENT });
+  const calls = many(50, () => client.get("k"));
+  for (const result of await Promise.all(calls.slice(LIMIT))) expect(result.key).toBe("k");
+  expect(frozen.held).toHaveLength(LIMIT);
+  expect(frozen.held.filter(({ destroyed }) => destroyed)).toEqual([]);
+});
+
+test("a burst passes the nodes that refuse connections", async () => {
+  const node = await nodeThatHolds(/^$/);
+  const client = clientOf({ endpoints: [...(await deadUrls(2)), node.url], ...PATIENT });
+  await Promise.all(Array.from({ length: 300 }, () => client.put("k", "v")));
+  expect(node.requests.filter((request) => request.startsWith("PUT"))).toHaveLength(300);
+});
+
+describe.each(
+  Object.entries({
+    "a renewal": [/^PUT \/v1\/leases/, ({ lease }) => lease.renew()],
+    "a revocation": [/^DELETE \/v1\/leases/, ({ lease }) => lease.revoke()],
+    "a release": [/^DELETE \/v1\/locks/, ({ lock }) => lock.release()],
+    "a lock": [/^POST \/v1\/locks\/m/, ({ client }) => client.withLock("m", LASTING, () => {})],
+    "a lock wait": [
+      /^POST \/v1\/locks\/m/,
+      ({ client }) => client.withLock("m", { ...LASTING, waitMs: Infinity }, () => {}),
+    ],
+    "a watch": [/^GET \/v1\/watch/, ({ client }) => client.watch({ key: "k" }).next()],
+    "a followed value": [/^GET \/v1\/watch/, ({ client }) => client.followPrefix("a/")],
+  }),
+)("%s", (_, [pattern, start]) => {
+  async function holder(held: RegExp) {
+    const node = await nodeThatHolds(held);
+    const client = clientOf({ endpoints: [node.url], ...PATIENT });
+    const [lease, lock] = [await client.leases.find(7), await client.lock("l", LASTING)];
+    return { node, client, lease, lock };
+  }
+
+  /** Lets the test's lock be released, so that closing the client causes no warning. */
+  async function end({ node, lock }): Promise<void> {
+    const stop = new AbortController();
+    const released = lock.release({ signal: stop.signal }).catch(() => null);
+    stop.abort();
+    for (const response of node.held) respond(response, BODY);
+    await released;
+  }
+
+  test("does not wait behind other calls", async () => {
+    const context = await holder(new RegExp(`busy|${pattern.source}`));
+    void many(3 * LIMIT, () => context.client.put("busy", "v"));
+    await context.node.holds(LIMIT);
+    void many(1, () => start(context));
+    await context.node.holds(LIMIT + 1);
+    expect(context.node.requests.at(-1)).toMatch(pattern);
+    await end(context);
+  });
+
+  test("does not block other calls", async () => {
+    const context = await holder(pattern);
+    void many(3 * LIMIT, () => start(context));
+    await context.node.holds(LIMIT);
+    await expect(context.client.put("k", "v")).resolves.toBeDefined();
+    await end(context);
+  });
+});
+
+test("a renewal is repeated even if hanging renewals occupy all their connections", async () => {
+  const node = await nodeThatHolds(/^PUT/);
+  const client = clientOf({ endpoints: [node.url], ...PATIENT, maxConnections: 1 });
+  const lease = await client.leases.find(7);
+  const renewed = lease.renew({ hedgeMs: 20 });
+  await node.holds(2);
+  respond(node.held[1], BODY);
+  expect(await renewed).toMatchObject({ id: 7 });
+});
