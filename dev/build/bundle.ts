@@ -71,22 +71,31 @@ export async function bundle(
       codeSplitting: { groups: [startChunks(ROOT)] },
     },
   });
-  await bundleClient(join(folder, "client.js"));
+  await bundleClient(join(folder, "client"));
   return join(folder, "quorate.js");
 }
 
 /**
+ * Writes the client as `<path>.js`, and as `<path>.cjs` for Jest, whose `require` cannot load an ES
+ * module.
+ *
  * Applications bundle the client again, often as CommonJS, where `import.meta.url` is undefined.
  * Rolldown's own `require` needs that URL. The client requires only modules of Node.js.
  */
-async function bundleClient(file: string): Promise<void> {
+export async function bundleClient(path: string): Promise<void> {
   const intro = "const require = (name) => process.getBuiltinModule(name);";
-  await build({
-    ...common,
-    plugins: [],
-    input: "src/client/index.ts",
-    output: { file, format: "esm", polyfillRequire: false, intro, strictExecutionOrder: true },
-  });
+  const outputs = [
+    { file: `${path}.js`, format: "esm", polyfillRequire: false, intro },
+    { file: `${path}.cjs`, format: "cjs", codeSplitting: false },
+  ] as const;
+  for (const output of outputs) {
+    await build({
+      ...common,
+      plugins: [],
+      input: "src/client/index.ts",
+      output: { ...output, strictExecutionOrder: true },
+    });
+  }
 }
 
 /** Writes the whole program into one self-contained file. */

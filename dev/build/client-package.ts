@@ -1,16 +1,27 @@
-/** Writes the package `quorate-client` into `dist-client`: the client without the server. */
+/**
+ * Writes the package `quorate-client`: the client without the server. The optional argument is the
+ * folder, `dist-client` by default.
+ */
 import { execFileSync } from "node:child_process";
 import { copyFileSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import about from "../../package.json" with { type: "json" };
+import { bundleClient } from "./bundle.ts";
+import { licensesOf } from "./licenses.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
-const FOLDER = join(ROOT, "dist-client");
+/** The packages in the client's bundle. They have no dependencies. */
+const BUILT_IN = ["eventsource-parser", "undici"];
 
-rmSync(FOLDER, { recursive: true, force: true });
-execFileSync("tsc", ["--project", "tsconfig.client.json"], { cwd: ROOT, stdio: "inherit" });
+const [, , given] = process.argv;
+const folder = resolve(given ?? join(ROOT, "dist-client"));
+if (given === undefined) rmSync(folder, { recursive: true, force: true });
+const tsc = join(ROOT, "node_modules", ".bin", "tsc");
+const args = ["--project", "tsconfig.client.json", "--outDir", folder];
+execFileSync(tsc, args, { cwd: ROOT, stdio: "inherit" });
+await bundleClient(join(folder, "index"));
 
-const { version, license, type, engines, devDependencies: versions } = about;
+const { version, license, type, engines } = about;
 const manifest = {
   name: "quorate-client",
   version,
@@ -18,14 +29,16 @@ const manifest = {
   license,
   type,
   engines,
-  exports: { types: "./index.d.ts", default: "./index.js" },
-  dependencies: {
-    // A version range lets users get fixes and deduplicate the package.
-    "eventsource-parser": `^${versions["eventsource-parser"]}`,
-    // The client imports files that another version may move (src/client/undici.ts).
-    undici: versions.undici,
+  // Node.js and bundlers use the ES module even for `require`, so a program has one QuorateError.
+  exports: {
+    types: "./index.d.ts",
+    "module-sync": "./index.js",
+    module: "./index.js",
+    require: "./index.cjs",
+    default: "./index.js",
   },
 };
-writeFileSync(join(FOLDER, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
-copyFileSync(join(ROOT, "LICENSE"), join(FOLDER, "LICENSE"));
-copyFileSync(join(ROOT, "docs", "CLIENT.md"), join(FOLDER, "README.md"));
+writeFileSync(join(folder, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
+writeFileSync(join(folder, "LICENSES"), licensesOf(BUILT_IN));
+copyFileSync(join(ROOT, "LICENSE"), join(folder, "LICENSE"));
+copyFileSync(join(ROOT, "docs", "CLIENT.md"), join(folder, "README.md"));

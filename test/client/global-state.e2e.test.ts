@@ -12,15 +12,13 @@ const APPLICATION = join(import.meta.dirname, "observing-application.ts");
 const run = promisify(execFile);
 
 const cluster = await Cluster.start({ size: 1 });
-// Inside the repository, so that the client package finds its dependencies.
 const folder = mkdtempSync(join(ROOT, ".quorate", "client-"));
 afterAll(async () => {
   rmSync(folder, { recursive: true });
   await cluster[Symbol.asyncDispose]();
 });
 
-const tsc = join(ROOT, "node_modules/.bin/tsc");
-await run(tsc, ["--project", join(ROOT, "tsconfig.client.json"), "--outDir", folder]);
+await run(process.execPath, [join(ROOT, "dev/build/client-package.ts"), folder]);
 
 async function observe(file: string, loader: string, preparation: string): Promise<unknown> {
   const args = [APPLICATION, file, loader, preparation, cluster.members[0].url];

@@ -197,12 +197,12 @@ describe.skipIf(registryMissing !== null)(
       expect(await runIn(cwd, "node_modules/.bin/small")).toBe("built");
     });
 
-    test("the client package does not include the server", () => {
+    test("the client package has no dependencies, and the licenses of its bundle", () => {
       const names = readdirSync(join(clientFolder, "node_modules")).sort();
-      expect(names).toEqual([
-        ".package-lock.json",
+      expect(names).toEqual([".package-lock.json", "quorate-client"]);
+      const licenses = join(clientFolder, "node_modules/quorate-client/LICENSES");
+      expect(readFileSync(licenses, "utf8").match(/(?<=^=== )\S+/gm)).toEqual([
         "eventsource-parser",
-        "quorate-client",
         "undici",
       ]);
     });
