@@ -1,4 +1,5 @@
 /** Reads the changes for `quorate history --from`, and says which periods it has searched. */
+import { Buffer } from "node:buffer";
 import { textToByteString } from "../../lib/buffer.nodejs.ts";
 import { type SearchStep, searchArchive } from "../../backup/reading/archive-search.ts";
 import { Identities } from "../../backup/reading/decryption.ts";
@@ -7,9 +8,11 @@ import { describeState } from "../../backup/reading/replay.ts";
 import { decodeEvent } from "../../client/watch-stream.ts";
 import { expandChanges } from "../../core/kv/mvcc/deleted-range.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
+import { isLive, valueOf } from "../../core/kv/mvcc/version.ts";
 import { revisionBefore as revisionBeforeHistory } from "../../core/kv/snapshot/writer.ts";
-import { EVENT_KINDS, eventOf } from "../../core/watch/selection.ts";
+import { EVENT_KINDS, eventOf, type WatchEvent } from "../../core/watch/selection.ts";
 import { serializeEvent } from "../../http/routes/sse.ts";
+import { mayBeRenewal } from "../../http/values/lock-renewals.ts";
 import { must } from "../../lib/assert.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import type { HistoryQuery, HistorySource } from "./sources.ts";
@@ -57,15 +60,22 @@ export async function backupHistory(
   };
   // The store forgets the time of a revision before its change is printed.
   const times = new WeakMap<Change, number | null>();
+  const renewals = new WeakSet<Change>();
   async function* changes(): AsyncGenerator<Change, void> {
     for await (const { step, after } of unseen(steps, startOf, timeOf)) {
-      for (const change of changesIn(step, after, query)) {
+      for (const event of eventsIn(step, after, query)) {
+        const change = changeOf(event, query);
+        if (isRenewal(event)) renewals.add(change);
         times.set(change, timeOf(step, change.revision));
         yield change;
       }
     }
   }
-  return { changes: changes(), timesOf: async (all) => all.map((each) => times.get(each) ?? null) };
+  return {
+    changes: changes(),
+    timesOf: async (all) => all.map((each) => times.get(each) ?? null),
+    isRenewal: async (change) => renewals.has(change),
+  };
 }
 
 /** A time becomes a revision, unless it is before the history of `store`. */
@@ -117,18 +127,28 @@ async function* unseen(
   }
 }
 
-function* changesIn(
+function* eventsIn(
   { store, last }: SearchStep,
   after: number,
-  { key, prefix = "", prev = false }: HistoryQuery,
-): Generator<Change, void> {
+  { key, prefix = "" }: HistoryQuery,
+): Generator<WatchEvent, void> {
   const name = textToByteString(key ?? prefix);
-  const selection = { key: name as Key, kinds: new Set(EVENT_KINDS), withPrevious: prev };
+  const selection = { key: name as Key, kinds: new Set(EVENT_KINDS), withPrevious: true };
   for (const version of expandChanges(store.changesFrom(after + 1))) {
     if (version.modRevision > last) return;
     if (key === undefined ? !version.key.startsWith(name) : version.key !== name) continue;
-    // Converted as a watch would send it, so that both sources print the same.
-    const event = must(eventOf(selection, version, store.compactRevision), "no kind is left out");
-    yield decodeEvent({ event: event.kind, data: JSON.stringify(serializeEvent(event)) }) as Change;
+    yield must(eventOf(selection, version, store.compactRevision), "no kind is left out");
   }
+}
+
+/** Converts an event as a watch would send it, so that both sources print the same. */
+function changeOf(event: WatchEvent, { prev = false }: HistoryQuery): Change {
+  const json = serializeEvent(prev ? event : { ...event, previous: null });
+  return decodeEvent({ event: event.kind, data: JSON.stringify(json) }) as Change;
+}
+
+function isRenewal({ version, previous }: WatchEvent): boolean {
+  if (!isLive(version) || !mayBeRenewal(version.key, version.version)) return false;
+  if (version.lease === undefined || previous?.lease === undefined) return false;
+  return Buffer.compare(valueOf(version), valueOf(previous)) === 0;
 }

@@ -1,8 +1,9 @@
 /** Prints the changes that `quorate history` has found, with their times. */
+import { hidesRenewals, LOCKS_PREFIX } from "../../http/values/lock-renewals.ts";
 import { formatTime } from "../../lib/time.nodejs.ts";
 import type { HistoryQuery, HistorySource } from "./sources.ts";
 import { displayKey, type Output } from "../output.ts";
-import { warnIfEmpty } from "../session.ts";
+import { warn, warnIfEmpty } from "../session.ts";
 import { formatLocalTime } from "../times.ts";
 import { type Change, formatChange } from "../change-output.ts";
 
@@ -26,7 +27,7 @@ const BATCH_ROWS = 400;
 export async function printHistory(
   source: HistorySource,
   output: Output,
-  { key: only, limit, since, prev: previous = false, diff = false }: HistoryOptions,
+  { key: only, prefix, limit, since, prev: previous = false, diff = false }: HistoryOptions,
 ): Promise<void> {
   const diffs = diff ? await import("../unified-diff.ts") : null;
   const print = async (rows: readonly Row[]): Promise<void> => {
@@ -48,10 +49,16 @@ export async function printHistory(
       else await diffs.printWithDiff(output, result, diffs.diffOfChange(change));
     }
   };
+  const isTable = output.format === "table";
+  let renewals = 0;
+  const changes =
+    isTable && hidesRenewals({ prefix })
+      ? withoutRenewals(source, () => renewals++)
+      : source.changes;
   const keepsLast = limit !== undefined && since === undefined;
   let rows: Row[] = [];
   let total = 0;
-  for await (const row of rowsOf(source.changes, output.format === "table" && !diff)) {
+  for await (const row of rowsOf(changes, isTable && !diff)) {
     rows.push(row);
     if (keepsLast && rows.length > 2 * limit) rows = rows.slice(-limit);
     if (!keepsLast && ++total === limit) break;
@@ -59,8 +66,22 @@ export async function printHistory(
   }
   if (keepsLast) rows = rows.slice(-limit);
   while (rows.length > 0) await print(rows.splice(0, BATCH_ROWS));
+  if (renewals > 0) {
+    warn(`renewals of locks are left out: --prefix ${LOCKS_PREFIX} shows them`);
+    return;
+  }
   const advice = only === undefined ? "" : ": for all keys that start with it, use --prefix";
   warnIfEmpty(output, `there are no such changes in the history${advice}`);
+}
+
+async function* withoutRenewals(
+  source: HistorySource,
+  onRenewal: () => void,
+): AsyncGenerator<Change, void> {
+  for await (const change of source.changes) {
+    if (await source.isRenewal(change)) onRenewal();
+    else yield change;
+  }
 }
 
 async function* rowsOf(

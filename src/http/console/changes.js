@@ -4,11 +4,12 @@ import { parentFolders } from "./bytes.js";
 import { KeyLink, Pager, Status } from "./components.js";
 import { count } from "./format.js";
 import { useCurrent, useSlice } from "./hooks.js";
+import { hidesRenewals, LOCKS_PREFIX, mayBeRenewal } from "./lock-renewals.js";
 import { readHistory, Time, timeOfRevision } from "./revision-times.js";
 import { keysHash } from "./routes.js";
 import { state } from "./store.js";
 import { planAndAsk } from "./undo-dialog.js";
-import { eventsOf } from "./watch.js";
+import { eventsOf, renewalFinder } from "./watch.js";
 
 const ROWS_MAX = 40;
 const PAGE = 8;
@@ -17,41 +18,67 @@ const FIRST_SPAN = 200;
 const SPAN_GROWTH = 4;
 /** The rest of a larger change is skipped. */
 const COUNTED_MAX = 10_000;
+/** The search starts no further span once it has passed this many renewals of locks. */
+const RENEWALS_MAX = 50_000;
 
 /** The extent of the history, including the console's own writes. */
 export function readCurrentHistory(signal) {
   return readHistory({ min_revision: state.minRevision }, signal);
 }
 
-/** Returns one row for each revision after `since` and up to `until`, oldest first. */
-async function readSpan(target, { since, until, events }, signal) {
+/**
+ * Yields the changes after `since` and up to `until`. Unless the target is among the keys of locks,
+ * it calls `onRenewal` for a renewal instead.
+ */
+async function* changesIn(target, { since, until, events, onRenewal }, signal) {
+  const finder = hidesRenewals(target) ? renewalFinder(signal) : null;
+  try {
+    for await (const event of eventsOf(target, { since, events }, signal)) {
+      const { key, version, revision } = event;
+      if (revision > until || (key === undefined && revision === until)) return;
+      if (key === undefined) continue;
+      const isSuspect = finder !== null && mayBeRenewal(key, version);
+      if (isSuspect && (await finder.isRenewal(key, revision))) onRenewal();
+      else yield event;
+    }
+  } finally {
+    finder?.close();
+  }
+}
+
+/** Returns one row for each revision that `changesIn` yields, oldest first. */
+async function readSpan(target, span, signal) {
   const rows = [];
-  for await (const { key, what, revision } of eventsOf(target, { since, events }, signal)) {
-    if (revision > until || (key === undefined && revision === until)) break;
-    if (key === undefined) continue;
+  for await (const { key, what, revision } of changesIn(target, span, signal)) {
     if (rows.at(-1)?.revision !== revision) rows.push({ revision, key, what, keys: 0 });
     const row = rows.at(-1);
     if (row.what !== what) row.what = "changed";
     while (!key.startsWith(row.key) || (row.keys > 0 && /[^/]$/.test(row.key))) {
       row.key = parentFolders(row.key.slice(0, -1)).at(-1) ?? "";
     }
-    if (++row.keys < COUNTED_MAX) continue;
-    return [...rows, ...(await readSpan(target, { since: revision, until, events }, signal))];
+    if (++row.keys === COUNTED_MAX) break;
   }
-  return rows;
+  if (rows.at(-1)?.keys !== COUNTED_MAX) return rows;
+  return [...rows, ...(await readSpan(target, { ...span, since: rows.at(-1).revision }, signal))];
 }
 
-/** Reads the rows after `floor`, newest first, until it has the `wanted` number. */
+/**
+ * Reads the rows after `floor`, newest first, until it has the `wanted` number. If too many
+ * renewals end the search before that, `stoppedAt` is the newest revision that it has not read.
+ */
 async function readBackwards(target, { floor, until: newest, wanted, events }, signal) {
   const rows = [];
+  let renewals = 0;
+  const onRenewal = () => renewals++;
   let span = FIRST_SPAN;
   for (let until = newest; until > floor && rows.length < wanted; span *= SPAN_GROWTH) {
-    const since = Math.max(floor, until - span);
-    const found = await readSpan(target, { since, until, events }, signal);
+    if (renewals >= RENEWALS_MAX) return { rows, renewals, stoppedAt: until };
+    const since = Math.max(floor, until - (renewals > 0 ? Math.min(span, RENEWALS_MAX) : span));
+    const found = await readSpan(target, { since, until, events, onRenewal }, signal);
     rows.push(...found.slice(-wanted).reverse());
     until = since;
   }
-  return rows;
+  return { rows, renewals, stoppedAt: null };
 }
 
 /** The row of the key's last delete or expiry after `floor` and up to `until`, or null. */
@@ -59,7 +86,7 @@ export async function readLastRemoval(key, { floor, until }, signal) {
   const history = await readCurrentHistory(signal);
   const range = { floor: Math.max(floor, history.oldest_revision), until };
   const search = { ...range, wanted: 1, events: "delete,expire" };
-  return (await readBackwards({ key }, search, signal))[0] ?? null;
+  return (await readBackwards({ key }, search, signal)).rows[0] ?? null;
 }
 
 /** Adds the changes since `known` was read. The rows are newest first. */
@@ -67,9 +94,15 @@ async function readRecent(target, known, signal) {
   const history = await readCurrentHistory(signal);
   const { current_revision: current, oldest_revision: oldest } = history;
   const floor = Math.max(known.current, oldest);
-  const rows = await readBackwards(target, { floor, until: current, wanted: ROWS_MAX }, signal);
-  const all = [...rows, ...known.rows].filter(({ revision }) => revision > oldest);
-  return { current: Math.max(current, known.current), rows: all.slice(0, ROWS_MAX) };
+  const found = await readBackwards(target, { floor, until: current, wanted: ROWS_MAX }, signal);
+  const start = Math.max(oldest, found.stoppedAt ?? known.stoppedAt ?? 0);
+  const all = [...found.rows, ...known.rows].filter(({ revision }) => revision > start);
+  return {
+    current: Math.max(current, known.current),
+    rows: all.slice(0, ROWS_MAX),
+    hasRenewals: known.hasRenewals || found.renewals > 0,
+    stoppedAt: start > oldest && all.length < ROWS_MAX ? start : null,
+  };
 }
 
 /** `target` is `{ key }` or `{ prefix }`. */
@@ -79,15 +112,17 @@ export function Changes({ target }) {
 }
 
 function ChangeList({ target }) {
-  const known = useRef({ current: 0, rows: [] });
+  const known = useRef({ current: 0, rows: [], hasRenewals: false, stoppedAt: null });
   const read = async (signal) => (known.current = await readRecent(target, known.current, signal));
   const { data, error } = useCurrent(read, target);
   const { shown, pager } = useSlice(data?.rows ?? [], PAGE);
+  const isEmpty = data?.rows.length === 0 && !data.hasRenewals;
   return html`
     <section class="changes" aria-label="Recent changes">
       <h3>Recent changes</h3>
       <${Status} data=${data} error=${error} />
-      ${data?.rows.length === 0 && html`<p class="empty">There are none in the history.</p>`}
+      ${data?.hasRenewals && html`<${RenewalsNote} stoppedAt=${data.stoppedAt} />`}
+      ${isEmpty && html`<p class="empty">There are none in the history.</p>`}
       <ol>
         ${shown.map((row) => {
           return html`<${Change} key=${row.revision} row=${row} target=${target} />`;
@@ -96,6 +131,14 @@ function ChangeList({ target }) {
       <${Pager} label="changes" ...${pager} />
     </section>
   `;
+}
+
+function RenewalsNote({ stoppedAt }) {
+  const link = html`<a href=${keysHash({ prefix: LOCKS_PREFIX })}>${LOCKS_PREFIX}</a>`;
+  const limit = `For changes up to revision ${stoppedAt}, open a prefix that has no locks.`;
+  return html`<p class="hint">
+    Renewals of locks are left out. Open ${link} to see them. ${stoppedAt !== null && limit}
+  </p>`;
 }
 
 /** What an undo from a row can cover. The first is the default. */

@@ -5,7 +5,10 @@
 import { createParser } from "./lib/parse.js";
 import { send } from "./api.js";
 import { decodeField, decodeUtf8 } from "./bytes.js";
+import { RenewalFinder } from "./lock-renewals.js";
 import { apiPath } from "./routes.js";
+
+const GATEWAY_TIMEOUT_MS = 10_000;
 
 /** The API watches only text, so a binary name is watched through its longest text prefix. */
 function queryOf({ key, prefix }) {
@@ -16,7 +19,7 @@ function queryOf({ key, prefix }) {
 }
 
 /**
- * Yields `{ key, what, revision }` for each change after `since`.
+ * Yields `{ key, what, revision, version }` for each change after `since`.
  * Yields `{ revision }` once it has caught up, and now and then. Throws if the stream ends.
  */
 export async function* eventsOf(target, { since, events }, signal) {
@@ -44,5 +47,28 @@ function eventOf(target, event, about) {
   const key = decodeField(about.key, about.key_encoding);
   if (target.key === undefined ? !key.startsWith(target.prefix) : key !== target.key) return [];
   const what = event === "put" ? (about.version === 1 ? "created" : "updated") : `${event}d`;
-  return { key, what, revision: about.mod_revision };
+  return { key, what, revision: about.mod_revision, version: about.version };
+}
+
+/** Returns a `RenewalFinder`, which the caller must close. */
+export function renewalFinder(signal) {
+  return new RenewalFinder({
+    watch: (create, closed) => gatewayMessages(create, AbortSignal.any([signal, closed])),
+    timeoutMs: GATEWAY_TIMEOUT_MS,
+    attempts: 2,
+  });
+}
+
+/** Yields the messages of a watch through etcd's gateway, which sends one on each line. */
+async function* gatewayMessages(create, signal) {
+  const body = { create_request: create };
+  const response = await send("/v3/watch", { method: "POST", body, signal });
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    const lines = part.value.split("\n");
+    lines[0] = rest + lines[0];
+    rest = lines.pop();
+    for (const line of lines) yield JSON.parse(line).result;
+  }
 }
