@@ -128,13 +128,20 @@ function RevokeButton({ id }) {
 /** A lock is a queue of keys below this prefix. */
 const queueHash = (name) => keysHash({ prefix: bytesOfText(`locks/${encodeURIComponent(name)}/`) });
 
+/** A request without an owner gets a UUID from the client library, or 24 digits from the node. */
+const GENERATED_OWNER = /^([\da-f]{8})(?:(?:-[\da-f]{4}){3}-[\da-f]{12}|[\da-f]{16})$/;
+
 /** The client library appends a UUID to make each owner unique. */
-const ownerOf = ({ owner }) => nameLabel(owner.replace(/ [\da-f-]{36}$/, ""));
+function ownerOf({ owner }) {
+  const [, start] = GENERATED_OWNER.exec(owner) ?? [];
+  if (start !== undefined) return `Unnamed (${start})`;
+  return nameLabel(owner.replace(/ [\da-f-]{36}$/, ""));
+}
 
 const LOCK_COLUMNS = [
   ["Name", ({ name }) => html`<a class="key" href=${queueHash(name)}>${nameLabel(name)}</a>`],
   ["Owner", ({ holder }) => (holder === null ? NONE : ownerOf(holder)), "wrap"],
-  ["Held since", heldSince],
+  ["Held since", heldSince, "wide"],
   ["Fencing token", ({ holder }) => String(holder?.token ?? NONE), "number"],
   ["Waiting", ({ waiting }) => count(waiting), "number"],
   ["", releaseButton, "action"],

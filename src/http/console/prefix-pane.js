@@ -1,6 +1,6 @@
 /** The keys below the selected prefix, now or at an earlier revision. */
 import { html } from "./html.js";
-import { keyLabel } from "./bytes.js";
+import { keyAfterFolder, keyLabel } from "./bytes.js";
 import { Changes } from "./changes.js";
 import { openDialog } from "./dialog.js";
 import { newDraft } from "./draft.js";
@@ -8,6 +8,7 @@ import { bytes, NONE, plural } from "./format.js";
 import { unlessHidden } from "./hidden-values.js";
 import { usePages, useRead, whenKeysChange } from "./hooks.js";
 import { countKeys, deletePrefix, listKeys } from "./key-api.js";
+import { LOCKS_PREFIX } from "./lock-renewals.js";
 import { CopyAsCurl, PaneHead } from "./pane-header.js";
 import { EditButton, KeyLink, Pager, Status, Table, timeLeft } from "./components.js";
 import { Differences } from "./differences.js";
@@ -26,23 +27,49 @@ export function PrefixPane() {
   return html`<${Listing} />`;
 }
 
+/** Reads a page of rows. Among all keys, one row with `isFolder` stands for the keys of locks. */
+async function readRows(wanted, from, signal) {
+  const read = (start, limit) => {
+    return listKeys({ ...wanted, from: start, limit, withValues: true }, signal);
+  };
+  const page = await read(from, PAGE);
+  const first = page.items.findIndex(({ key }) => key.startsWith(LOCKS_PREFIX));
+  if (wanted.prefix !== "" || first === -1) return page;
+  const rows = [...page.items.slice(0, first), { key: LOCKS_PREFIX, isFolder: true }];
+  const afterLocks = keyAfterFolder(LOCKS_PREFIX);
+  const room = PAGE - rows.length;
+  // If the page is full, one more key shows whether another page follows.
+  const rest = await read(afterLocks, Math.max(room, 1));
+  if (room === 0) return { items: rows, next: rest.items.length > 0 ? afterLocks : null };
+  return { items: [...rows, ...rest.items], next: rest.next };
+}
+
+/** Makes a cell that only the row of a key fills. */
+const ofKey = (cell) => (row) => (row.isFolder ? NONE : cell(row));
+
 function Listing() {
   const { prefix, revision } = state.route;
   const wanted = { prefix, revision };
   const total = useRead((signal) => countKeys(wanted, signal), wanted, whenKeysChange()).data;
   const read = async (from, signal) => {
-    const page = await listKeys({ ...wanted, from, limit: PAGE, withValues: true }, signal);
-    return { ...page, items: page.items.map((item) => ({ ...item, preview: previewOf(item) })) };
+    const { items, next } = await readRows(wanted, from, signal);
+    const withPreview = (row) => (row.isFolder ? row : { ...row, preview: previewOf(row) });
+    return { items: items.map(withPreview), next };
   };
   const { data, error, pager } = usePages(read, wanted, whenKeysChange());
   const when = revision === null ? "" : ` at revision ${withTime(revision)}`;
   const isHidden = prefix === "" && error?.code === "PERMISSION_DENIED";
+  const link = ({ key, isFolder }) => {
+    return html`<${KeyLink} name=${key} from=${prefix} revision=${revision} isPrefix=${isFolder} />`;
+  };
+  const locks = html`<span class="hint">Locks and elections</span>`;
+  const expiry = ({ expiresAt }) => (expiresAt === null ? NONE : timeLeft(expiresAt));
   const columns = [
-    ["Key", ({ key }) => html`<${KeyLink} name=${key} from=${prefix} revision=${revision} />`],
-    ["Value", ({ preview }) => unlessHidden(preview), "preview"],
-    ["Size", ({ value }) => bytes(value.length), "number"],
-    ...REVISION_COLUMNS,
-    ["Expires in", ({ expiresAt }) => (expiresAt === null ? NONE : timeLeft(expiresAt)), "number"],
+    ["Key", link],
+    ["Value", ({ preview, isFolder }) => (isFolder ? locks : unlessHidden(preview)), "preview"],
+    ["Size", ofKey(({ value }) => bytes(value.length)), "number"],
+    ...REVISION_COLUMNS.map(([title, cell, kind]) => [title, ofKey(cell), kind]),
+    ["Expires in", ofKey(expiry), "number"],
   ].slice(0, revision === null ? 6 : 5);
   return html`
     <${PaneHead} note=${total === undefined ? "" : plural(total, "key") + when}>
