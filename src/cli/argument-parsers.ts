@@ -20,6 +20,20 @@ export function readName(text: string): string {
   throw new InvalidArgumentError("It must not be empty.");
 }
 
+/**
+ * Wraps the parser of a condition or a selection. Commander keeps only the last value of a repeated
+ * option, which would drop the others. The option must have no default.
+ */
+export function onlyOnce<Value>(
+  parse: (text: string) => Value,
+): (text: string, earlier: Value | undefined) => Value {
+  return (text, earlier) => {
+    const value = parse(text);
+    if (earlier === undefined || String(earlier) === String(value)) return value;
+    throw new InvalidArgumentError("Specify this option only once.");
+  };
+}
+
 /** Parses a member name. */
 export function readMember(text: string): string {
   if (/^[A-Za-z0-9._-]{1,128}$/.test(text)) return text;

@@ -2,7 +2,7 @@
 import { type Command, Option } from "commander";
 import { CommandError, EXIT } from "../exit.ts";
 import { isConfirmed } from "../input.ts";
-import { readName } from "../argument-parsers.ts";
+import { onlyOnce, readName } from "../argument-parsers.ts";
 import { type CommonOptions, type Session, withExamples, withSession } from "../session.ts";
 import { undoCommand } from "../undo/command-line.ts";
 import { pluralize } from "../units.ts";
@@ -21,7 +21,7 @@ export function addDeleteCommand(program: Command): void {
     .argument("[key]", undefined, readName)
     .addOption(
       new Option("--prefix <text>", "delete all keys with this prefix")
-        .argParser(readName)
+        .argParser(onlyOnce(readName))
         .conflicts("all"),
     )
     .option("--all", "delete all keys, after confirmation")

@@ -1,6 +1,6 @@
 /** `quorate history`: lists the past changes of a key or a prefix. */
 import type { Command } from "commander";
-import { integerParser, readName } from "../argument-parsers.ts";
+import { integerParser, onlyOnce, readName } from "../argument-parsers.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { diffOption, identityOption } from "../global-options.ts";
 import type { HistoryQuery } from "../history/sources.ts";
@@ -21,7 +21,11 @@ export function addHistoryCommand(program: Command): void {
     .command("history")
     .description("List the past changes of a key or a prefix, oldest first.")
     .argument("[key]", undefined, readName)
-    .option("--prefix <text>", "list all keys with this prefix; '' selects all keys")
+    .option(
+      "--prefix <text>",
+      "list all keys with this prefix; '' selects all keys",
+      onlyOnce(String),
+    )
     .option("--since <time|revision>", "only the changes after it", readPoint)
     .option("--to <time|revision>", "only the changes up to it", readRestorePoint)
     .option(

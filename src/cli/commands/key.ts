@@ -4,7 +4,7 @@ import type { Entry, PutOptions, ReadOptions, Value } from "../../client/index.t
 import { entryToJson, entryToListItem, displayValue, valueToJson } from "../output.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { readAll, standardInput } from "../input.ts";
-import { keyArgument, readLeaseId, readTtl, integerParser } from "../argument-parsers.ts";
+import { keyArgument, readLeaseId, readTtl, integerParser, onlyOnce } from "../argument-parsers.ts";
 import {
   type CommonOptions,
   sessionAction,
@@ -81,9 +81,13 @@ function addPut(program: Command): void {
     .option(
       "--if-version <n>",
       "only if the key has this version; 0: it must not exist",
-      integerParser(0),
+      onlyOnce(integerParser(0)),
     )
-    .option("--if-revision <n>", "only if the key has this mod revision", integerParser(1))
+    .option(
+      "--if-revision <n>",
+      "only if the key has this mod revision",
+      onlyOnce(integerParser(1)),
+    )
     .option("--prev", "also print the previous value");
   withExamples(
     command,

@@ -2,10 +2,11 @@
 import type { Command } from "commander";
 import { QuorateError } from "../../client/error.ts";
 import { InputError } from "../../lib/input-error.ts";
-import { parseJson } from "../../lib/json.nodejs.ts";
+import { jsonOrNull, parseJson } from "../../lib/json.nodejs.ts";
 import { decodeText, readFileBytes, toUtf8 } from "../../lib/text.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { isStandardInput, readAll, standardInput } from "../input.ts";
+import { repeatedFieldIn } from "../repeated-fields.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "../session.ts";
 
 interface TxnFlags extends CommonOptions {
@@ -54,14 +55,17 @@ export function addTxnCommand(program: Command): void {
 }
 
 /**
- * Sends the transaction unchanged, and prints the result. Validation is left to the server. Returns
- * exit code 1 if a comparison failed.
+ * Sends the transaction unchanged, and prints the result. The server validates it, but does not
+ * notice a repeated field. Returns exit code 1 if a comparison failed.
  */
 async function txn(
   { caller, output }: Session,
   body: Uint8Array,
   { file = "-" }: TxnFlags,
 ): Promise<number> {
+  const text = new TextDecoder().decode(body);
+  const repeated = jsonOrNull(text) === null ? null : repeatedFieldIn(text);
+  if (repeated !== null) throw invalidTransaction(file, repeated);
   const headers = { "content-type": "application/json" };
   const call = { kind: "write", method: "POST", path: "/v1/txn", headers, body } as const;
   try {
@@ -70,10 +74,14 @@ async function txn(
     return result.succeeded ? EXIT.done : EXIT.no;
   } catch (error) {
     if (!(error instanceof QuorateError) || error.status !== STATUS_BAD_REQUEST) throw error;
-    const where = file === "-" ? "standard input" : file;
-    const text = `${where} is not a valid transaction: ${syntaxErrorIn(body) ?? error.message}`;
-    throw new CommandError(`${text}; quorate txn --help shows an example`, EXIT.usage);
+    throw invalidTransaction(file, syntaxErrorIn(body) ?? error.message);
   }
+}
+
+function invalidTransaction(file: string, problem: string): CommandError {
+  const where = file === "-" ? "standard input" : file;
+  const text = `${where} is not a valid transaction: ${problem}`;
+  return new CommandError(`${text}; quorate txn --help shows an example`, EXIT.usage);
 }
 
 /** Describes a syntax error with its line number, which the server does not report. */

@@ -5,7 +5,7 @@ import { type Change, formatChange } from "../change-output.ts";
 import { runProgram, splitAtDashes } from "../child/run-program.ts";
 import { type Output, decodeUtf8 } from "../output.ts";
 import { CommandError, EXIT, EXIT_CODES, interruptible } from "../exit.ts";
-import { readEventKinds, readName, integerParser } from "../argument-parsers.ts";
+import { readEventKinds, readName, integerParser, onlyOnce } from "../argument-parsers.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "../session.ts";
 
 interface WatchFlags extends CommonOptions {
@@ -47,10 +47,18 @@ export function addWatchCommand(program: Command): void {
     .usage("[options] <key | --prefix text> [-- program args...]")
     .addArgument(new Argument("[key]").argParser(readName))
     .argument("[program...]", "a program to run for each change, after --")
-    .option("--prefix <text>", "watch all keys with this prefix; '' selects all keys")
+    .option(
+      "--prefix <text>",
+      "watch all keys with this prefix; '' selects all keys",
+      onlyOnce(String),
+    )
     .option("--since <revision>", "start with the changes after this revision", integerParser(0))
     .addOption(new Option("--initial", "start with the existing keys").conflicts("since"))
-    .option("--events <kind,…>", "only these event types: put, delete, expire", readEventKinds)
+    .option(
+      "--events <kind,…>",
+      "only these event types: put, delete, expire",
+      onlyOnce(readEventKinds),
+    )
     .option("--prev", "also show previous values");
   withCommonOptions(command)
     .addHelpText("after", NOTES)

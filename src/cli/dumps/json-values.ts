@@ -3,6 +3,7 @@ import { InputError } from "../../lib/input-error.ts";
 import { jsonProblem } from "../../lib/json-problem.ts";
 import { parseJson } from "../../lib/json.nodejs.ts";
 import { decodeLines } from "../../lib/text.nodejs.ts";
+import { repeatedFieldIn, repeatedFields } from "../repeated-fields.ts";
 
 /** A value, or the reason why it is invalid. `place` is where it begins, such as `line 3`. */
 export type JsonValue = { readonly place: string } & (
@@ -56,8 +57,11 @@ export async function* readJsonValues(
   if (isArray !== true) return;
   const values = parseWholeJson(array, source) as readonly unknown[];
   const lines = entryLineNumbers(array);
+  const problems = new Map<number, string>();
+  for (const { entry, problem } of repeatedFields(array)) problems.set(entry, problem);
   for (const [at, value] of values.entries()) {
-    yield { place: `entry ${at + 1} (line ${lines[at]})`, value };
+    const [place, problem] = [`entry ${at + 1} (line ${lines[at]})`, problems.get(at)];
+    yield problem === undefined ? { place, value } : { place, problem };
   }
 }
 
@@ -131,7 +135,9 @@ class ValueSequence {
 function valueOf(text: string, line: number): JsonValue {
   const place = `line ${line}`;
   try {
-    return { place, value: JSON.parse(text) };
+    const value: unknown = JSON.parse(text);
+    const problem = repeatedFieldIn(text);
+    return problem === null ? { place, value } : { place, problem };
   } catch (error) {
     return { place, problem: `this is not valid JSON: ${jsonProblem(text, error).why}` };
   }

@@ -2,9 +2,9 @@
 import { type Command, Option } from "commander";
 import { parseEndpoint, withScheme } from "../../client/endpoint.ts";
 import type { TlsOptions } from "../../client/tls-options.ts";
-import { EXIT_CODES } from "../exit.ts";
+import { CommandError, EXIT, EXIT_CODES } from "../exit.ts";
 import { resolveUserAndPassword } from "../credentials.ts";
-import { readEndpoints } from "../argument-parsers.ts";
+import { onlyOnce, readEndpoints } from "../argument-parsers.ts";
 import { type CommonOptions, sessionAction, type Session, withCommonOptions } from "../session.ts";
 import { readTlsFiles } from "../tls-flags.ts";
 
@@ -14,7 +14,7 @@ interface ImportFlags extends CommonOptions {
   readonly fromCacert?: string;
   readonly fromCert?: string;
   readonly fromKey?: string;
-  readonly prefix: string;
+  readonly prefix?: string;
   readonly follow?: boolean;
   readonly deleteExtra?: boolean;
 }
@@ -50,13 +50,18 @@ export function addEtcdImport(group: Command): void {
     .option("--from-cacert <file>", "CA certificate to verify etcd with (default: --cacert)")
     .option("--from-cert <file>", "client certificate for etcd (default: --cert)")
     .option("--from-key <file>", "the private key of --from-cert")
-    .option("--prefix <text>", "only keys with this prefix", "")
+    .option("--prefix <text>", "only keys with this prefix", onlyOnce(String))
     .option("--follow", "keep copying changes until Ctrl-C")
     .option("--delete-extra", "delete keys of this cluster that etcd never had");
   withCommonOptions(command).addHelpText("after", NOTES).action(sessionAction("write", run));
 }
 
 async function run(session: Session, flags: ImportFlags): Promise<void> {
+  // An unset shell variable must not widen the delete from one prefix to all keys.
+  if (flags.prefix === "" && flags.deleteExtra === true) {
+    const advice = "to let --delete-extra cover all keys, omit --prefix";
+    throw new CommandError(`--prefix is empty: ${advice}`, EXIT.usage);
+  }
   // Imported here, as the other commands start faster without it.
   const { importEtcd } = await import("./importer.ts");
   const scheme = flags.fromCacert || flags.fromCert ? "https" : "http";
@@ -68,7 +73,7 @@ async function run(session: Session, flags: ImportFlags): Promise<void> {
       ? await resolveUserAndPassword(flags.fromUser, session.passwords)
       : null,
     timeoutMs: flags.timeout,
-    prefix: flags.prefix,
+    prefix: flags.prefix ?? "",
     follows: flags.follow === true,
     deletesExtra: flags.deleteExtra === true,
     allowsPlainCopy: exact.every((flag) => flag === undefined),

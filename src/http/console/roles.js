@@ -119,7 +119,8 @@ function PermissionRow({ row, set }) {
       <input class="mono" placeholder=${placeholder} ...${bind("text", label)} />
       ${
         row.scope === "start" &&
-        html`<input class="mono" placeholder="End (excluded)" ...${bind("end", "End")} />`
+        html`<input class="mono" placeholder="End (excluded). Empty: no end"
+          ...${bind("end", "End")} />`
       }
       ${row.encoding && html`<span class="badge">base64</span>`}
       <button type="button" class="danger" onClick=${() => set(null)}>Remove</button>
