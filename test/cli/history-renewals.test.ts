@@ -1,4 +1,4 @@
-/** The table of `quorate history` leaves out renewals of locks, from a cluster and from a backup. */
+/** The table of `quorate history` leaves out renewals of locks, also with `--from`. */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";

@@ -64,6 +64,28 @@ browserTest("Recent changes keeps a mistake in view among renewals", async () =>
   expect(ui.errors).toEqual([]);
 });
 
+browserTest("Recent changes says where too many renewals have ended its search", async () => {
+  const { browser, url, api } = await start();
+  const lease = (await api("POST", "/v1/leases", { ttl: 600 })).id;
+  const success = Array.from({ length: 50 }, (_, at) => {
+    return { put: { key: `locks/job-${at}/ann`, value: "ann", lease } };
+  });
+  const putAll = () => api("POST", "/v1/txn", { success });
+  await api("PUT", "/v1/kv/app/old", { value: "v" });
+  const revision = Number((await putAll()).revision);
+  for (let round = 0; round < 50; round++) await Promise.all(Array.from({ length: 20 }, putAll));
+
+  const ui = await ConsolePage.open(browser, `${url}/ui#/keys`);
+  const limit = `For changes up to revision ${revision}, open a prefix`;
+  await ui.shows(limit, ".changes");
+  await api("PUT", "/v1/kv/app/new", { value: "v" });
+  await ui.shows("app/new", ".changes");
+  expect(await changesOf(ui)).toEqual(["app/new created"]);
+  await ui.shows(limit, ".changes");
+  await ui.go("#/keys?prefix=app/");
+  await ui.shows(/old\s+created/, ".changes");
+});
+
 browserTest("an election of three adds only the entries of its candidates", async () => {
   const { browser, url, api } = await start();
   const client = clientOf(url);

@@ -12,7 +12,7 @@ import { isLive, valueOf } from "../../core/kv/mvcc/version.ts";
 import { revisionBefore as revisionBeforeHistory } from "../../core/kv/snapshot/writer.ts";
 import { EVENT_KINDS, eventOf, type WatchEvent } from "../../core/watch/selection.ts";
 import { serializeEvent } from "../../http/routes/sse.ts";
-import { mayBeRenewal } from "../../http/values/lock-renewals.ts";
+import { mayBeRenewal } from "./lock-renewals.ts";
 import { must } from "../../lib/assert.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import type { HistoryQuery, HistorySource } from "./sources.ts";

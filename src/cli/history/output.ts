@@ -1,5 +1,5 @@
 /** Prints the changes that `quorate history` has found, with their times. */
-import { hidesRenewals, LOCKS_PREFIX } from "../../http/values/lock-renewals.ts";
+import { hidesRenewals, LOCKS_PREFIX } from "./lock-renewals.ts";
 import { formatTime } from "../../lib/time.nodejs.ts";
 import type { HistoryQuery, HistorySource } from "./sources.ts";
 import { displayKey, type Output } from "../output.ts";

@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import type { RestorePoint } from "../../backup/reading/backup-content.ts";
 import { QuorateError } from "../../client/error.ts";
-import { mayBeRenewal, RenewalFinder } from "../../http/values/lock-renewals.ts";
+import { mayBeRenewal, RenewalFinder } from "./lock-renewals.ts";
 import { createGatewayClient } from "../etcd-gateway.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { historyAt, timesOf } from "./revision-times.ts";

@@ -60,7 +60,8 @@ function Listing() {
   const when = revision === null ? "" : ` at revision ${withTime(revision)}`;
   const isHidden = prefix === "" && error?.code === "PERMISSION_DENIED";
   const link = ({ key, isFolder }) => {
-    return html`<${KeyLink} name=${key} from=${prefix} revision=${revision} isPrefix=${isFolder} />`;
+    return html`<${KeyLink} name=${key} from=${prefix} revision=${revision}
+      isPrefix=${isFolder} />`;
   };
   const locks = html`<span class="hint">Locks and elections</span>`;
   const expiry = ({ expiresAt }) => (expiresAt === null ? NONE : timeLeft(expiresAt));

@@ -1,6 +1,6 @@
 /** How the search for renewals of locks copes with a watch that fails. */
 import { expect, test } from "vitest";
-import { RenewalFinder } from "../../../src/http/values/lock-renewals.ts";
+import { RenewalFinder } from "../../src/cli/history/lock-renewals.ts";
 
 const KEY = "locks/job/ann";
 
@@ -9,7 +9,7 @@ function renewalsAt(...revisions: number[]) {
   return { events: revisions.map((at) => ({ kv: keyAt(at), prev_kv: keyAt(at - 1) })) };
 }
 
-/** Each script has the messages of one watch. After them, the watch is silent until it is closed. */
+/** Each script has the messages of one watch. The watch is then silent until it is closed. */
 async function find(revisions: number[], scripts: (object | Error)[][]) {
   const [starts, signals]: [unknown[], AbortSignal[]] = [[], []];
   const finder = new RenewalFinder({
