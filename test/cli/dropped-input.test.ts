@@ -39,7 +39,6 @@ test.each([
   ["watch k --prefix a/ --prefix b/", "only once"],
   ["watch --events put --events delete", "only once"],
   [`${FROM_ETCD} --prefix a/ --prefix b/`, "only once"],
-  [`${FROM_ETCD} --prefix '' --delete-extra`, "omit --prefix"],
   ["put k w --if-version ''", "whole number"],
   ["put k w --if-revision ''", "whole number"],
   ["put k w --ttl ''", "duration"],

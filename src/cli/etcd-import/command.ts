@@ -57,11 +57,6 @@ export function addEtcdImport(group: Command): void {
 }
 
 async function run(session: Session, flags: ImportFlags): Promise<void> {
-  // An unset shell variable must not widen the delete from one prefix to all keys.
-  if (flags.prefix === "" && flags.deleteExtra === true) {
-    const advice = "to let --delete-extra cover all keys, omit --prefix";
-    throw new CommandError(`--prefix is empty: ${advice}`, EXIT.usage);
-  }
   // Imported here, as the other commands start faster without it.
   const { importEtcd } = await import("./importer.ts");
   const scheme = flags.fromCacert || flags.fromCert ? "https" : "http";
