@@ -74,3 +74,10 @@ test("DELETE /v1/kv?all=true deletes all keys in one revision", async () => {
   expect(gone).toEqual({ deleted: count, revision: before + 1 });
   expect(await json("/v1/kv")).toMatchObject({ items: [], count: 0 });
 });
+
+test("key_encoding also applies to the prefix of a transaction's get", async () => {
+  await site.send("/v1/kv/encoded/a", { method: "PUT", body: { value: "v" } });
+  const get = { prefix: btoa("encoded/"), key_encoding: "base64", count_only: true };
+  const { results } = await json("/v1/txn", { method: "POST", body: { success: [{ get }] } });
+  expect(results).toMatchObject([{ get: { count: 1 } }]);
+});

@@ -153,7 +153,7 @@ function operationFrom(given: z.output<typeof operationSchema>): Operation {
 
 function rangeFrom({ key, key_encoding, prefix }: z.output<typeof getSchema>): KeyRange {
   if (key !== undefined && prefix === undefined) return single({ key, key_encoding });
-  if (prefix !== undefined && key === undefined) return parsePrefixRange(prefix);
+  if (prefix !== undefined && key === undefined) return parsePrefixRange(prefix, key_encoding);
   throw invalidParam('a get names either a "key" or a "prefix"');
 }
 
