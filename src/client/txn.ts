@@ -224,6 +224,9 @@ function getJson(get: GetOperation): object {
   };
   onlyFieldOf("a get", get, ["key", "prefix"]);
   if (get.key !== undefined) return { ...keyJson(get), ...how };
+  if ("keyEncoding" in get && get.keyEncoding === "base64") {
+    throw new TypeError("keyEncoding would be ignored: use it only with key");
+  }
   return { prefix: validateString("prefix", get.prefix), ...how };
 }
 

@@ -229,6 +229,7 @@ describe("a transaction", () => {
     { success: [{ deletePrefix: { key: "k", prefix: "a/" } }] },
     { success: [{ deletePrefix: { prefix: "YS8=", keyEncoding: "base64" } }] },
     { success: [{ get: { key: "k", prefix: "a/" } }] },
+    { success: [{ get: { prefix: "YS8=", keyEncoding: "base64" } }] },
     { success: [{ increment: { key: "k", ttlMs: 500 } }] },
   ])("is refused if a field would be dropped: %j", async (txn) => {
     expect(isRefusal(await errorOf("client.txn", [txn]))).toBe(true);

@@ -295,3 +295,19 @@ test("a call rejects with its signal's reason on abort, and with CLOSED on close
   expect(await pending).toMatchObject({ code: "CLOSED", outcome: "not_applied" });
   expect(await failureOf(other.put(key, "v"))).toMatchObject({ outcome: "not_applied" });
 });
+
+test("a transaction decodes keys and values that are given in base64", async () => {
+  const encoded = { key: btoa(key), keyEncoding: "base64" } as const;
+  const value = { value: btoa("plain"), encoding: "base64" } as const;
+  await client.txn({ success: [{ put: { ...encoded, ...value } }] });
+  expect(await client.get(key)).toMatchObject({ value: "plain" });
+  await client.txn({ compare: [{ ...encoded, ...value }], success: [{ delete: encoded }] });
+  expect(await client.get(key)).toBeNull();
+});
+
+test("a loop can start with a null cursor", async () => {
+  await client.txn({ success: ["1", "2"].map((end) => ({ put: { key: key + end, value: "" } })) });
+  const first = await client.list({ prefix: key, limit: 1, cursor: null });
+  const second = await client.list({ prefix: key, limit: 1, cursor: first.cursor });
+  expect([first.items[0].key, second.items[0].key]).toEqual([`${key}1`, `${key}2`]);
+});
