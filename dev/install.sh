@@ -35,18 +35,20 @@ download_node() {
 }
 
 # Some distributions build Node.js without TypeScript, so the check is written in TypeScript.
+# Versions 23.0 to 23.7 lack Zstandard, without which a node cannot start.
 is_node_at_least() {
   node --input-type=module-typescript --eval '
     const oldest: string = process.argv[1];
     const order = process.versions.node.localeCompare(oldest, "en", { numeric: true });
-    process.exit(order >= 0 && process.features.typescript ? 0 : 1);' "$1" 2>/dev/null
+    const hasZstandard = "createZstdDecompress" in process.getBuiltinModule("node:zlib");
+    process.exit(order >= 0 && hasZstandard && process.features.typescript ? 0 : 1);' "$1" 2>/dev/null
 }
 
 use_machine_node() {
-  oldest=$(node --print 'require("./package.json").engines.node.replace(">=", "")')
+  oldest=$(node --print 'require("./package.json").engines.node.match(/[\d.]+/)[0]')
   if ! is_node_at_least "$oldest"; then
     echo "This machine's Node.js $(node --version) cannot replace it."
-    echo "Fix the cause above, or install Node.js $oldest or later, with TypeScript support."
+    echo "Fix the cause above, or install Node.js $oldest or later (not 23.0 to 23.7), with TypeScript support."
     exit 1
   fi
   ln -s "$(node --print process.execPath)" "$bin/node"

@@ -138,7 +138,19 @@ function exitCodeOf(error: unknown): number {
   if ((error as NodeJS.ErrnoException).syscall === "uv_cwd") {
     return fail("the working directory cannot be read: change to another one", EXIT.usage);
   }
+  if (error instanceof TypeError && lacksZstandard()) {
+    const needs = "this command needs Node.js 22.19 or later, except 23.0 to 23.7";
+    return fail(`${needs}; this is ${process.versions.node}`, EXIT.failed);
+  }
   throw error;
+}
+
+/**
+ * Without Zstandard, the main module of undici throws while it loads. These versions are not refused
+ * at startup, because the commands that do not load it work there.
+ */
+function lacksZstandard(): boolean {
+  return !("createZstdDecompress" in process.getBuiltinModule("node:zlib"));
 }
 
 function fail(message: string, exitCode: number): number {

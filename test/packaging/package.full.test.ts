@@ -22,7 +22,7 @@ import { until } from "../support/until.ts";
 const run = promisify(execFile);
 const ROOT = join(import.meta.dirname, "..", "..");
 const NPM_QUIET = ["--no-audit", "--no-fund", "--loglevel=error", "--prefer-offline"];
-const oldest = about.engines.node.replace(">=", "");
+const [oldest] = /[\d.]+/.exec(about.engines.node);
 const UNSUPPORTED = "20.19";
 
 const registryMissing = await run("npm", ["view", "node@26", "name", "--fetch-retries=0"]).then(
@@ -224,6 +224,16 @@ describe.skipIf(registryMissing !== null)(
       const config = JSON.stringify({ compilerOptions, files: ["guide.ts"] });
       writeFileSync(join(clientFolder, "tsconfig.json"), config);
       await inFolder(join(ROOT, "node_modules", ".bin", "tsc"), "--project", clientFolder);
+    });
+
+    test("refuses to serve on Node.js 23.7, which lacks Zstandard", async () => {
+      const cwd = temporaryFolder();
+      writeFileSync(join(cwd, "package.json"), '{"allowScripts":{"node":true}}');
+      await run("npm", ["install", ...NPM_QUIET, "node@23.7.0"], { cwd });
+      const node = join(cwd, "node_modules", ".bin", "node");
+      const bin = join(folder, "node_modules", "quorate", "quorate.js");
+      const stderr = expect.stringMatching(/^quorate: .* except 23.0 to 23.7; this is 23.7.0\n$/);
+      await expect(run(node, [bin, "serve"], { cwd })).rejects.toMatchObject({ code: 1, stderr });
     });
 
     test("reports an unsupported Node.js version in one sentence", async () => {
