@@ -22,12 +22,12 @@ const LIVENESS_INTERVAL_MS = 5_000;
 const SELF_SIGNED_INTERVAL_MS = 5_000;
 
 export function startBackgroundJobs(parts: NodeComponents, gate: Gate, context: Context): void {
-  const { log, jobs, monitoring } = context;
+  const { config, jobs, monitoring } = context;
   jobs.onStop(monitoring.loopMonitor.start());
   jobs.onStop(parts.opened.node.start(jobs.runDue));
   parts.service.start(jobs);
   startDivergenceCheck(parts, context);
-  announceReady(() => gate.health.isReady, log, jobs);
+  announceReady(() => gate.health.isReady, config.clientUrl, context);
   parts.service.whenCaughtUp(() => {
     stopPretenuring();
     parts.service.readProbe.start(jobs);

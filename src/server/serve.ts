@@ -1,6 +1,7 @@
 /**
  * Starts a node in named stages, and stops it.
  *
+ * - `choosePorts`: the system chooses the ports of a lone node on port 0.
  * - `createContext`: certificates, metrics, the request layer and the job runner.
  * - `prepareDataDirectory`: `decideStartup` chooses to create, open, join, convert or refuse.
  * - `openClientPort`: probes respond, and the gate holds back other requests.
@@ -15,6 +16,7 @@ import { ReadOnlyNodeDisk } from "../core/storage/disk.nodejs.ts";
 import { DamageError, StorageError } from "../core/storage/storage-error.ts";
 import { damageAdvice } from "./bootstrap/diagnosis/at-start.ts";
 import { nodeDirectoryOf, prepareDataDirectory } from "./bootstrap/directory/data-directory.ts";
+import { choosePorts } from "./bootstrap/choose-ports.ts";
 import { listen, reserveAddresses, attachTlsOptions } from "./bootstrap/listen.ts";
 import { ROLLBACK_REASON } from "../service/cluster/rollback-detection.ts";
 import { STOP_NOTICE_MS } from "./config/sizing.ts";
@@ -73,7 +75,7 @@ export function serve(options: ServeOptions): Promise<RunningServer> {
 }
 
 async function runStages(options: ServeOptions): Promise<RunningServer> {
-  const context = await createContext(options);
+  const context = await createContext({ ...options, config: await choosePorts(options.config) });
   const { config, log } = context;
   const directory = await prepareDataDirectory(context);
   const { gate, clients } = await openClientPort(context);

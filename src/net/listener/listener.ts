@@ -27,7 +27,11 @@ export interface ListenerOptions {
   readonly firstByteTimeoutMs: number;
 }
 
-export type Binding = { readonly host?: string; readonly port: number } | { readonly path: string };
+/** An address, or a server whose listening socket is taken over. */
+export type Binding =
+  | { readonly host?: string; readonly port: number }
+  | { readonly path: string }
+  | { readonly holder: Server };
 
 /**
  * After this much silence the system sends TCP keepalive probes. They detect clients that are gone,
@@ -104,7 +108,9 @@ export class Listener {
         this.#guarded(tcp, () => this.#admit(tcp, next));
       },
     );
-    await once(server.listen({ ...binding, backlog: BACKLOG }), "listening");
+    if ("holder" in binding) server.listen(binding.holder, BACKLOG);
+    else server.listen({ ...binding, backlog: BACKLOG });
+    await once(server, "listening");
     if (this.#servers.push(server) === 1) startTimeouts(app.server);
     return (server.address() as Partial<AddressInfo>).port ?? 0;
   }

@@ -1,7 +1,7 @@
 /** Opens a node's listeners, and drains them at shutdown. */
 import { once } from "node:events";
 import { existsSync, lstatSync, rmSync } from "node:fs";
-import { createServer } from "node:net";
+import { createServer, type Server } from "node:net";
 import { dirname } from "node:path";
 import type { FastifyInstance } from "fastify";
 import { must } from "../../lib/assert.ts";
@@ -50,7 +50,7 @@ export async function listen(
   for (const { address, tls } of addresses) {
     try {
       if ("path" in address) await prepareSocket(address);
-      await listener.listen("path" in address ? { path: address.path } : bindingOf(address), tls);
+      await listener.listen(bindingOf(address), tls);
     } catch (cause) {
       throw refused(address, { flag, cause });
     }
@@ -71,15 +71,18 @@ async function prepareSocket({ path }: SocketFile): Promise<void> {
  * `listen` does.
  */
 export async function reserveAddresses(addresses: readonly Address[], flag: string) {
-  const reserve = async (address: Address) => {
-    const server = createServer((socket) => socket.destroy()).listen(bindingOf(address));
-    await once(server, "listening").catch((cause: unknown) => {
-      throw refused(address, { flag, cause });
-    });
-    return server;
-  };
-  const servers = await Promise.all(addresses.map(reserve));
+  const unbound = addresses.filter(({ holder }) => holder === undefined);
+  const servers = await Promise.all(unbound.map((address) => holdAddress(address, flag)));
   return () => Promise.all(servers.splice(0).map((server) => once(server.close(), "close")));
+}
+
+/** Binds one address without serving it. Throws OperatorError as `listen` does. */
+export async function holdAddress(address: Address, flag: string): Promise<Server> {
+  const server = createServer((socket) => socket.destroy()).listen(bindingOf(address));
+  await once(server, "listening").catch((cause: unknown) => {
+    throw refused(address, { flag, cause });
+  });
+  return server;
 }
 
 /**
@@ -87,7 +90,10 @@ export async function reserveAddresses(addresses: readonly Address[], flag: stri
  * 127.0.0.1 could then not connect. Without a host, Node.js binds `::` for both IP versions, or
  * 0.0.0.0 on a machine without IPv6.
  */
-function bindingOf({ host, port }: Address): Binding {
+function bindingOf(address: Address | SocketFile): Binding {
+  if ("path" in address) return { path: address.path };
+  const { host, port, holder } = address;
+  if (holder !== undefined) return { holder };
   if (host === "::") return { port };
   return { host: host === "localhost" ? "127.0.0.1" : host, port };
 }

@@ -104,7 +104,7 @@ interface ConfigFile {
 /** An election timeout must survive a few lost heartbeats. */
 const HEARTBEATS_PER_ELECTION = 5;
 /** With port 0, the operating system chooses a free port. */
-const ANY_PORT = 0;
+export const ANY_PORT = 0;
 /** The longest default heartbeat interval. */
 const HEARTBEAT_MS_MAX = 100;
 const SNAPSHOT_LIMITS = ["snapshotEntries", "snapshotBytes"] as const;
@@ -200,9 +200,10 @@ function addressesOf(values: SettingValues): Derived & Pick<SettingValues, "join
   const schemeOf = (isTls: boolean) => (isTls && !allowPlain ? "https" : "http");
   const complete = (url: string) => normalizeUrl(withScheme(url, schemeOf(hasTls.clients))) ?? url;
   const listed = initialCluster?.get(name);
-  const [clientUrl = urlOf(clientListen, schemeOf, "--client-url"), ...moreClientUrls] =
+  const rules = { schemeOf, allowsAnyPort: isLoneNode(values) };
+  const [clientUrl = urlOf(clientListen, rules, "--client-url"), ...moreClientUrls] =
     values.clientUrl.map(complete);
-  const [peerUrl = listed ?? urlOf(peerListen, schemeOf, "--peer-url"), ...morePeerUrls] =
+  const [peerUrl = listed ?? urlOf(peerListen, rules, "--peer-url"), ...morePeerUrls] =
     values.peerUrl;
   return {
     clientListen,
@@ -216,14 +217,31 @@ function addressesOf(values: SettingValues): Derived & Pick<SettingValues, "join
   };
 }
 
-/** Derives the advertised URL from listen addresses, skipping wildcards, port 0 and sockets. */
+/** Whether the settings name no other node. */
+export function isLoneNode(
+  values: Pick<SettingValues, "initialCluster" | "initialClusterState" | "join">,
+): boolean {
+  const { initialCluster, initialClusterState, join } = values;
+  return (initialCluster?.size ?? 1) === 1 && initialClusterState === "new" && join.length === 0;
+}
+
+interface UrlRules {
+  readonly schemeOf: (isTls: boolean) => string;
+  /** Whether the URL may have port 0, which `choosePorts` replaces when the node starts. */
+  readonly allowsAnyPort: boolean;
+}
+
+/** Derives the advertised URL from listen addresses, skipping wildcards and sockets. */
 function urlOf(
   addresses: readonly ListenAddress[],
-  schemeOf: (isTls: boolean) => string,
+  { schemeOf, allowsAnyPort }: UrlRules,
   flag: string,
 ): string {
   const ports = addresses.filter((address) => "port" in address);
-  const reachable = ports.filter(({ host, port }) => !isAnyHost(host) && port !== ANY_PORT);
+  const named = ports.filter(({ host }) => !isAnyHost(host));
+  const fixed = named.filter(({ port }) => port !== ANY_PORT);
+  const usesAnyPort = allowsAnyPort && ports.every(({ port }) => port === ANY_PORT);
+  const reachable = usesAnyPort ? named : fixed;
   // Prefer an address that other machines can reach.
   const best = reachable.find(({ host }) => !isLoopback(host)) ?? reachable[0];
   if (best !== undefined) return `${schemeOf(best.isTls)}://${formatAddress(best)}`;
@@ -231,7 +249,7 @@ function urlOf(
   // Set by the Docker image. Unlike QUORATE_CLIENT_URL, this default uses the configured port.
   const byDefault = flag === "--client-url" && process.env["DEFAULT_CLIENT_HOST"];
   if (byDefault && first?.port) return `${schemeOf(first.isTls)}://${byDefault}:${first.port}`;
-  const place = first?.port === ANY_PORT ? "port 0" : (first?.host ?? "a socket");
+  const place = first?.port === ANY_PORT && !usesAnyPort ? "port 0" : (first?.host ?? "a socket");
   throw new ConfigError(
     `${flag} is required when a node listens on ${place}: set it to the URL at which others ` +
       "reach this node",

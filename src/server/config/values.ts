@@ -1,4 +1,5 @@
 /** Parsers for the values of settings. */
+import type { Server } from "node:net";
 import { resolve } from "node:path";
 import { z } from "zod";
 import { withScheme } from "../../client/endpoint.ts";
@@ -21,6 +22,8 @@ import { isCipherSuite } from "./cipher-suites.ts";
 export interface Address {
   readonly host: string;
   readonly port: number;
+  /** Holds a port that the system has chosen, until the listener takes its socket over. */
+  readonly holder?: Server;
 }
 
 /** A Unix domain socket. */

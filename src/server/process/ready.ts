@@ -8,13 +8,17 @@ const CHECK_MS = 20;
 const NOTIFY_MS = 10_000;
 
 /** Announces readiness once, as soon as `isReady` returns true. */
-export function announceReady(isReady: () => boolean, log: Log, jobs: Jobs): void {
+export function announceReady(
+  isReady: () => boolean,
+  clientUrl: string,
+  { log, jobs }: { readonly log: Log; readonly jobs: Jobs },
+): void {
   const job = jobs.every("the wait for readiness", CHECK_MS, () => {
     if (!isReady()) return;
     job.cancel();
     // etcd's log line, which installers and test harnesses wait for. Testcontainers waits for
     // the status, which etcd logs in another line.
-    log.info({ status: "SERVING" }, "ready to serve client requests");
+    log.info({ status: "SERVING", client_url: clientUrl }, "ready to serve client requests");
     notifySystemd("serving", log);
   });
 }

@@ -190,7 +190,15 @@ test.each([
   [{ "client-listen": "unix:/run/q" }, "--client-url is required when a node listens on a socket"],
   [{ "client-listen": "4001" }, '--client-listen cannot be "4001": use host:port'],
   [{ "client-listen": "127.0.0.1:65536" }, "--client-listen cannot be"],
-  [{ "client-listen": "127.0.0.1:0" }, "--client-url is required when a node listens on port 0"],
+  [
+    { "client-listen": "127.0.0.1:0", "initial-cluster": THREE },
+    "--client-url is required when a node listens on port 0",
+  ],
+  [
+    { "peer-listen": "127.0.0.1:0", join: "http://127.0.0.1:4002" },
+    "--peer-url is required when a node listens on port 0",
+  ],
+  [{ "client-listen": "0.0.0.0:0" }, "--client-url is required when a node listens on 0.0.0.0"],
   [{ "client-listen": "0.0.0.0:4001" }, "--client-url is required when a node listens on 0.0.0.0"],
   [{ "client-listen": "10.0.0.1:4001" }, "--client-listen 10.0.0.1 has no TLS: anyone who can"],
   [{ "peer-listen": "10.0.0.1:5001" }, "--peer-listen 10.0.0.1 has no TLS: anyone who can"],
