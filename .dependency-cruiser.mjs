@@ -4,6 +4,7 @@ import about from "./package.json" with { type: "json" };
 
 /** The groups of `src`, from top to bottom. Each imports only groups below it. */
 const groups = [
+  "testing",
   "cli",
   "server",
   "backup",
@@ -157,6 +158,8 @@ const allowed = {
   ],
   // The client is also published as a package of its own.
   client: [],
+  // It runs the program as a child process, and is bundled without it.
+  testing: [],
   "http/console": [],
 };
 
@@ -183,7 +186,7 @@ const order = groups.map((group, position) => ({
 /** The only files that may import Node's own modules or packages. */
 const platformFiles = [
   "^src/(main|bin)\\.ts$",
-  "^src/(cli|server|backup|etcd|client)/",
+  "^src/(cli|server|backup|etcd|client|testing)/",
   "^src/http/(?!console/)",
   "^src/net/(grpc|listener|peer)/",
   "\\.nodejs\\.ts$",

@@ -1,6 +1,6 @@
 /**
  * Builds the program into `dist`, as an npm package without dependencies. `npm run build` adds the
- * client's type declarations.
+ * type declarations.
  */
 import { copyFileSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,12 +8,14 @@ import about from "../../package.json" with { type: "json" };
 import { bundle } from "./bundle.ts";
 import { packageLicenses } from "./licenses.ts";
 import { writeManifests } from "./manifests.ts";
+import { bundleTesting } from "./testing.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 const DIST = join(ROOT, "dist");
 
 rmSync(DIST, { recursive: true, force: true });
 await bundle(DIST);
+await bundleTesting(DIST);
 // Keep the paths that the program and the client had in 0.1.0.
 mkdirSync(join(DIST, "src/client"), { recursive: true });
 const main = '#!/usr/bin/env node\nimport "../quorate.js";\n';
@@ -31,7 +33,8 @@ const manifest = {
   type,
   engines,
   bin: { quorate: "quorate.js" },
-  exports: { ".": { types: "./client/index.d.ts", default: "./client.js" }, "./etcd": "./etcd.js" },
+  // The same exports as those of the repository, relative to this folder.
+  exports: JSON.parse(JSON.stringify(about.exports).replaceAll("./dist/", "./")) as unknown,
 };
 writeFileSync(join(DIST, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
 for (const file of ["README.md", "LICENSE"]) copyFileSync(join(ROOT, file), join(DIST, file));

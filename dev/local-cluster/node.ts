@@ -1,13 +1,9 @@
 /** Runs one node process of `make run`, and forwards its output to the terminal. */
-import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";
-import { createInterface } from "node:readline";
+import { Child } from "../../src/testing/child.ts";
 import type { DevCerts } from "./certs.ts";
 import { productionEnv } from "./production-env.ts";
-
-const PROGRAM = "src/main.ts";
-const PRELOAD = ["--import", "./dev/local-cluster/exit-with-parent.ts"];
 
 export interface DevNodeOptions {
   readonly name: string;
@@ -35,7 +31,7 @@ export class DevNode {
   readonly name: string;
   readonly url: string;
   readonly #options: DevNodeOptions;
-  #process: ChildProcess | null = null;
+  #process: Child | null = null;
   #isWanted = false;
 
   constructor(options: DevNodeOptions) {
@@ -67,21 +63,12 @@ export class DevNode {
     };
     const flags = Object.entries(settings).flatMap(([flag, value]) => [`--${flag}`, value]);
     const args = ["serve", ...flags];
-    // Use a separate process group, so that Ctrl-C reaches only the parent, which stops the nodes.
-    const child = spawn(process.execPath, [...PRELOAD, PROGRAM, ...args], {
-      detached: true,
-      env: productionEnv(PROGRAM, args, { ...process.env, ...tokenOf(membership) }),
-      stdio: ["ignore", "pipe", "pipe", "ipc"],
-    });
-    this.#process = child;
+    const env = productionEnv("quorate", args, { ...process.env, ...tokenOf(membership) });
+    this.#process = new Child(args, { env, onLine: print });
     this.#isWanted = true;
-    for (const stream of [child.stdout, child.stderr]) {
-      if (stream !== null) createInterface(stream).on("line", print);
-    }
-    // Wait for "close", because output may still be unread at "exit".
-    child.once("close", (code, signal) => {
+    void this.#process.ended.then((how) => {
       this.#process = null;
-      if (this.#isWanted) this.#options.onLost(signal ?? `exit code ${code}`);
+      if (this.#isWanted) this.#options.onLost(how);
     });
   }
 
@@ -96,12 +83,8 @@ export class DevNode {
   }
 
   async #end(signal: NodeJS.Signals): Promise<void> {
-    const child = this.#process;
-    if (child === null) return;
     this.#isWanted = false;
-    const exited = once(child, "close");
-    child.kill(signal);
-    await exited;
+    await this.#process?.end(signal);
   }
 }
 

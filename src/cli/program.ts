@@ -146,8 +146,8 @@ function exitCodeOf(error: unknown): number {
 }
 
 /**
- * Without Zstandard, the main module of undici throws while it loads. These versions are not refused
- * at startup, because the commands that do not load it work there.
+ * Without Zstandard, the main module of undici throws while it loads. These versions are not
+ * refused at startup, because the commands that do not load it work there.
  */
 function lacksZstandard(): boolean {
   return !("createZstdDecompress" in process.getBuiltinModule("node:zlib"));

@@ -89,14 +89,17 @@ describe.skipIf(registryMissing !== null)(
     });
 
     test("contains only the program, the client, its types and the manifests", () => {
-      const types = files.filter((path) => /^client\/[\w-]+\.d\.ts$/.test(path));
+      const types = files.filter((path) => /^(client|testing)\/[\w-]+\.d\.c?ts$/.test(path));
       expect(types).toContain("client/index.d.ts");
       const parts = files.filter((path) => /^lib\/[\w-]+(\.min-[\w-]+)?\.js$/.test(path));
       const manifests = files.filter((path) => /^bundled\/.*\/package\.json$/.test(path));
       for (const name of about.builtIn) {
         expect(manifests).toContain(`bundled/${name}@${about.devDependencies[name]}/package.json`);
       }
-      const rest = files.filter((path) => ![...types, ...parts, ...manifests].includes(path));
+      const testing = ["exit-with-parent.js", "index.cjs", "index.js"].map((n) => `testing/${n}`);
+      expect(files).toEqual(expect.arrayContaining(testing));
+      const known = [...types, ...parts, ...manifests, ...testing];
+      const rest = files.filter((path) => !known.includes(path));
       const fixed = ["LICENSE", "LICENSES", "README.md", "client.js", "etcd.js", "package.json"];
       expect(rest.sort()).toEqual([...fixed, "quorate.js", "src/client/index.js", "src/main.js"]);
       const installed = readdirSync(join(folder, "node_modules"), { withFileTypes: true });

@@ -72,7 +72,7 @@ export class NodeProcess {
 
   constructor(args: readonly string[], options: LaunchOptions = {}) {
     const { imports = [], program = PROGRAM, standalone = false } = options;
-    const before = standalone ? imports : ["dev/local-cluster/exit-with-parent.ts", ...imports];
+    const before = standalone ? imports : ["src/testing/exit-with-parent.ts", ...imports];
     const file = imports.length > 0 ? SOURCE : program;
     const flags = before.flatMap((file) => ["--import", join(ROOT, file)]);
     const env = { ...(standalone ? process.env : cleanEnv()), ...options.env };

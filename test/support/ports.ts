@@ -1,11 +1,13 @@
 /** Allocates free loopback ports outside the ephemeral range. */
 import { once } from "node:events";
 import { createServer, type Server } from "node:net";
+import { CLUSTER_PORTS } from "../../src/testing/ports.ts";
 import { FAST_WORKERS } from "./workers.ts";
 
 /** Below the ephemeral range, so that no outgoing connection takes the port of a stopped node. */
 const FIRST = 12_000;
-const END = 32_000;
+/** `startCluster` cannot know which ports belong to the stopped nodes of other harnesses. */
+const END = CLUSTER_PORTS.first;
 /** Each worker has its own range of ports. Range 0 is for programs that run outside Vitest. */
 const RANGES = FAST_WORKERS + 1;
 const COUNT = Math.floor((END - FIRST) / RANGES);
