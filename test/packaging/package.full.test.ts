@@ -236,7 +236,7 @@ describe.skipIf(registryMissing !== null)(
       const node = join(cwd, "node_modules", ".bin", "node");
       const bin = join(folder, "node_modules", "quorate", "quorate.js");
       const stderr = expect.stringMatching(/^quorate: .* except 23.0 to 23.7; this is 23.7.0\n$/);
-      await expect(run(node, [bin, "serve"], { cwd })).rejects.toMatchObject({ code: 1, stderr });
+      await expect(run(node, [bin, "serve"], { cwd })).rejects.toMatchObject({ code: 3, stderr });
     });
 
     test("reports an unsupported Node.js version in one sentence", async () => {
