@@ -28,7 +28,8 @@ const manifest = {
   description: "The client of Quorate, a linearizable, replicated key-value server.",
   license,
   type,
-  engines,
+  // The client also runs on the later versions on which a node does not.
+  engines: { node: engines.node.split(" ")[0] },
   // Node.js and bundlers use the ES module even for `require`, so a program has one QuorateError.
   exports: {
     types: "./index.d.ts",

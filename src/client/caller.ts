@@ -46,7 +46,7 @@ export interface CallerOptions extends TlsOptions, Identity {
 const MAX_CONNECTIONS_DEFAULT = 64;
 /** The longest timeout that a node accepts. */
 const SERVER_TIMEOUT_MAX_MS = 60_000;
-/** The longest backoff of a release as a fraction of its timeout, so that it tries until the end. */
+/** The longest backoff of a release as a fraction of its timeout, so it tries until the end. */
 const RELEASE_BACKOFF_SHARE = 1 / 10;
 
 /** While a node has not responded to a request for this long, new requests go to the next one. */

@@ -26,9 +26,11 @@ function entriesOf(headers: HeaderList): Iterable<readonly [string, unknown]> {
 }
 
 function checkedValue(name: string, given: unknown): string {
-  const isText = given !== null && typeof given !== "function" && !/^\[object /.test(String(given));
-  if (!isText) throw wrongType(`the header "${name}"`, "a string", given);
-  const value = String(given).replace(/^[\t\n\r ]+|[\t\n\r ]+$/g, "");
+  const text = String(given);
+  if (given === null || typeof given === "function" || text.startsWith("[object ")) {
+    throw wrongType(`the header "${name}"`, "a string", given);
+  }
+  const value = text.replace(/^[\t\n\r ]+|[\t\n\r ]+$/g, "");
   // An `import` of this module would load `fetch`, which sets the global dispatcher.
   const http = process.getBuiltinModule("node:http");
   try {

@@ -88,7 +88,7 @@ test.for(CALLS.map(([method, ...row]) => ({ method, row })))(
       const isRight = meansOmitted
         ? !(error instanceof TypeError) && !/null|undefined/.test(JSON.stringify(sent))
         : isRefusal(error) && sent.length === 0;
-      if (!isRight) faults.push(`${path} = ${inspect(wrong)}: ${error}, sent ${inspect(sent)}`);
+      if (!isRight) faults.push(inspect({ path, wrong, error: String(error), sent }));
     }
     expect(faults).toEqual([]);
   },
@@ -97,7 +97,7 @@ test.for(CALLS.map(([method, ...row]) => ({ method, row })))(
 test("the constructor refuses each wrong option", () => {
   const faults = [...variantsOf(CLIENT_OPTIONS, "options")].filter(({ meansOmitted, whole }) => {
     try {
-      void new QuorateClient(whole);
+      void new QuorateClient(whole).close();
       return !meansOmitted;
     } catch (error) {
       return meansOmitted || !isRefusal(error);

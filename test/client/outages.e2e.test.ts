@@ -160,7 +160,7 @@ test("during the wait: the wait continues", async () => {
   await finishAll(workers);
 });
 
-test("while held: the loss is reported during the outage, and not hidden by the release", async () => {
+test("while held: the loss is reported during the outage", async () => {
   const workers = startAll("held", { ttlMs: 5_000 });
   await allAcquire(workers);
   await node.kill();
@@ -179,7 +179,7 @@ test("at the release: the release is retried until the node is back", async () =
   expect(await keysOf("retried")).toBe(0);
 });
 
-test("at the release: after the timeout, the work's result stands, and resign rejects", async () => {
+test("at the release: if it fails, the work's result stands, and resign rejects", async () => {
   const workers = startAll("failed", {});
   await allAcquire(workers);
   await node.kill();
@@ -203,7 +203,7 @@ test("at the release: more releases than the retry budget allows are all retried
   expect(await keysOf("many")).toBe(0);
 });
 
-test("at the release: a lock that was released causes no warning at the end of its scope", async () => {
+test("at the release: a released lock causes no warning at the end of its scope", async () => {
   const client = clientOf({ endpoints: [node.url], timeoutMs: SHORT_TIMEOUT_MS });
   await client.withLock("twice", { waitMs: Infinity, ttlMs: HOUR_MS }, async (lock) => {
     await lock.release(LONG_TIMEOUT);

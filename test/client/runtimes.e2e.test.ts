@@ -1,9 +1,10 @@
 /** The package `quorate-client` behaves the same in each test runner and bundler of the manual. */
 import { execFile } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { bundleTesting } from "../../dev/build/testing.ts";
 import { Cluster, temporaryDirectory } from "../support/cluster.ts";
 import { deadUrls } from "./fixtures.ts";
 
@@ -45,11 +46,7 @@ let cluster: Cluster;
 /** Runs a shell command of the application, with the Node.js of this test. */
 async function run(command: string, variables = {}): Promise<string> {
   const { HOME, PATH } = process.env;
-  const tools = [
-    join(process.execPath, ".."),
-    join(modules, ".bin"),
-    join(ROOT, "node_modules/.bin"),
-  ];
+  const tools = [dirname(process.execPath), join(modules, ".bin"), join(ROOT, "node_modules/.bin")];
   const env = { HOME, PATH: [...tools, PATH].join(":"), ...variables };
   const running = promisify(execFile)("sh", ["-c", command], { cwd: folder, env });
   return running.then(
@@ -123,7 +120,28 @@ test.for(["node both.mjs", "esbuild both.mjs --bundle --platform=node | node"])(
   },
 );
 
-test("the types compile without skipLibCheck, and refuse two conditions or operations", async () => {
+test("Jest can start a cluster of quorate/testing, and kill its leader", async () => {
+  const dist = join(modules, "quorate", "dist");
+  cpSync(dirname(process.env["TEST_PROGRAM"]), dist, { recursive: true });
+  cpSync(join(ROOT, "package.json"), join(dist, "..", "package.json"));
+  await bundleTesting(dist);
+  const program = `const { QuorateClient } = require("quorate");
+    const { startCluster } = require("quorate/testing");
+    test("a value survives", async () => {
+      const cluster = await startCluster({ nodes: 3 });
+      const client = new QuorateClient({ endpoints: cluster.endpoints, timeoutMs: 60_000 });
+      await client.put("color", "blue");
+      await cluster.killLeader();
+      expect((await client.get("color")).value).toBe("blue");
+      await client.close();
+      await cluster.stop();
+    }, 240_000);`;
+  writeFileSync(join(folder, "cluster.test.cjs"), program);
+  const output = await run("jest --cacheDirectory cache cluster.test.cjs 2>&1");
+  expect(output).toMatch(/^Tests: +1 passed, 1 total$/m);
+});
+
+test("the types compile without skipLibCheck, and refuse a second condition", async () => {
   const program = `import type { Compare, Entry, Guard, Operation } from "quorate-client";
     declare const guard: Guard;
     declare const entry: Entry;

@@ -107,7 +107,7 @@ test("the types of quorate/testing compile in an ES module and in CommonJS", asy
 
 test("the guide's TypeScript test compiles and passes", async () => {
   const project = projectWith({ "failover.test.mts": blocksOf(GUIDE, "ts").join("\n") });
-  await run(project, `${STRICT_TSC} --skipLibCheck failover.test.mts`);
+  await run(project, `${STRICT_TSC} failover.test.mts`);
   expect(await run(project, "node --test failover.test.mts")).toMatch(/ pass 1$/m);
 });
 

@@ -100,8 +100,9 @@ describe.skipIf(registryMissing !== null)(
       expect(files).toEqual(expect.arrayContaining(testing));
       const known = [...types, ...parts, ...manifests, ...testing];
       const rest = files.filter((path) => !known.includes(path));
-      const fixed = ["LICENSE", "LICENSES", "README.md", "client.js", "etcd.js", "package.json"];
-      expect(rest.sort()).toEqual([...fixed, "quorate.js", "src/client/index.js", "src/main.js"]);
+      const fixed = ["LICENSE", "LICENSES", "README.md", "client.cjs", "client.js", "etcd.js"];
+      const programs = ["quorate.js", "src/client/index.js", "src/main.js"];
+      expect(rest.sort()).toEqual([...fixed, "package.json", ...programs]);
       const installed = readdirSync(join(folder, "node_modules"), { withFileTypes: true });
       const isOfNode = (name: string) => name.startsWith("node") || name.startsWith(".");
       const names = installed.map(({ name }) => name).filter((name) => !isOfNode(name));

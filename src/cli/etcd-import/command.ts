@@ -2,7 +2,7 @@
 import { type Command, Option } from "commander";
 import { parseEndpoint, withScheme } from "../../client/endpoint.ts";
 import type { TlsOptions } from "../../client/tls-options.ts";
-import { CommandError, EXIT, EXIT_CODES } from "../exit.ts";
+import { EXIT_CODES } from "../exit.ts";
 import { resolveUserAndPassword } from "../credentials.ts";
 import { onlyOnce, readEndpoints } from "../argument-parsers.ts";
 import { type CommonOptions, sessionAction, type Session, withCommonOptions } from "../session.ts";
