@@ -35,7 +35,7 @@ const MEANINGS: Readonly<Record<Code, string>> = {
   TXN_FAILED: "A comparison failed.",
   NOT_A_NUMBER: "The counter or its result is not a safe integer.",
   LEASE_EXISTS: "The lease ID is in use.",
-  LOCK_HELD: "Another owner or token holds the lock.",
+  LOCK_HELD: "Another owner holds the lock, or a renewal's token no longer does.",
   IDEMPOTENCY_CONFLICT: "The idempotency key belongs to another request.",
   MEMBER_EXISTS: "The name or peer URL is in use.",
   UNSAFE_CHANGE: "The membership change would endanger the quorum.",
@@ -76,8 +76,14 @@ const MEANINGS: Readonly<Record<Code, string>> = {
   NO_SPACE: "The quota, a prefix quota or a disk is full, or an operator raised a NOSPACE alarm.",
 };
 
-/** A request for a lock is safe to repeat, even if its outcome is unknown. */
-const RETRYABLE_FOR_LOCKS = new Set<Code>(["COMMIT_TIMEOUT", "FORWARD_FAILED"]);
+/** The codes for which `retryable` depends on the request. */
+const RETRYABLE_BY_REQUEST: Readonly<Partial<Record<Code, string>>> = {
+  LOCK_HELD: "except for renewals",
+  NOT_READY: "except for a time that was not recorded",
+  // A request for a lock is safe to repeat, even if its outcome is unknown.
+  COMMIT_TIMEOUT: "for lock waiters",
+  FORWARD_FAILED: "for lock waiters",
+};
 
 export function errorCodes(): string {
   const rows = (Object.keys(MEANINGS) as Code[])
@@ -85,7 +91,7 @@ export function errorCodes(): string {
     .map((name) => {
       const error = isErrorCode(name) ? new ServiceError(name, "") : new HttpError(name, "");
       const usual = error.retryable ? "yes" : "no";
-      const retryable = RETRYABLE_FOR_LOCKS.has(name) ? "for lock waiters" : usual;
+      const retryable = RETRYABLE_BY_REQUEST[name] ?? usual;
       return [code(name), `${STATUS_CODES[name]}`, code(error.outcome), retryable, MEANINGS[name]];
     });
   return table(["Code", "Status", "Outcome", "Retryable", "Meaning"], rows);

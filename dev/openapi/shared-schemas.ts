@@ -10,7 +10,7 @@ const CODES = Object.keys(STATUS_CODES) as [Code, ...Code[]];
 export const errorBody = component("Error", "An error, and its outcome for a write.", {
   code: z.enum(CODES).describe("later releases may add codes"),
   error: z.string().describe("a human-readable description"),
-  retryable: z.boolean().describe("whether the same request may succeed later"),
+  retryable: z.boolean().describe("whether the same request may succeed later or on another node"),
   outcome: z
     .enum(["not_applied", "unknown"])
     .describe("not_applied: nothing was changed; unknown: the write may or may not be applied"),

@@ -85,7 +85,7 @@ export const RESPONSE_HEADERS = {
   "Content-Disposition": "a suggested file name",
   "Content-Encoding": "gzip, if the client accepts it",
   Location: "the URL of the resource, or the URL to send the request to instead",
-  "Retry-After": "how long to wait before the next attempt, in seconds",
+  "Retry-After": "if the error is retryable, how long to wait before the next attempt, in seconds",
   "WWW-Authenticate": "the authentication schemes: Basic and Bearer, or only Bearer for browsers",
   "X-Content-Type-Options": "nosniff: browsers must not guess the content type",
   "Content-Security-Policy": "restricts what a browser may do with the content",

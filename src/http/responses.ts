@@ -245,8 +245,8 @@ function retryAfter({ details }: Failure): string {
 }
 
 /** Whether the client should send the same request again later. */
-function isTransient({ code }: Failure): boolean {
-  return STATUS_CODES[code] === 503 || STATUS_CODES[code] === 429;
+function isTransient({ code, retryable }: Failure): boolean {
+  return retryable && (STATUS_CODES[code] === 503 || STATUS_CODES[code] === 429);
 }
 
 /** Sends an error as an event, because EventSource reconnects only after status 200. */

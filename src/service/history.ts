@@ -63,7 +63,9 @@ export class History {
     }
     if (times.oldest === null) {
       const text = "revisions get times once all members are upgraded: use a revision";
-      throw new ServiceError("NOT_READY", text);
+      // Times will begin after the requested one. Only a stale read can have missed their start.
+      const retryable = call.consistency === "stale";
+      throw new ServiceError("NOT_READY", text, { retryable });
     }
     const found = times.before(before, current);
     if (found !== null && found.first !== found.last)

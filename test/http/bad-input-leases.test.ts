@@ -143,8 +143,8 @@ describe("locks", () => {
     const first = await refusals.send(path, { method: "POST", body: { owner: "a", ttl: 30 } });
     const { token } = JSON.parse(first.text) as { token: number };
     const other = { method: "PUT", body: { token: token + 1, ttl: 30 } } as const;
-    await refusals.expect(path, other, { code: "LOCK_HELD", retryable: true });
-    await refusals.expect("/v1/locks/none", other, { code: "LOCK_HELD", retryable: true });
+    await refusals.expect(path, other, { code: "LOCK_HELD" });
+    await refusals.expect("/v1/locks/none", other, { code: "LOCK_HELD" });
     const wrong = await refusals.send(`${path}?token=${token - 1}`, { method: "DELETE" });
     expect({ status: wrong.status, text: wrong.text }).toEqual({
       status: 200,

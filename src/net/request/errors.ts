@@ -110,7 +110,7 @@ interface ServiceErrorOptions {
   readonly details?: ErrorDetails;
   readonly cause?: Error;
   readonly isReplay?: boolean;
-  /** Overrides the code's default, for a write that is safe to repeat. */
+  /** Overrides the code's default, for a request that is safe to repeat or can never succeed. */
   readonly retryable?: boolean;
 }
 

@@ -235,6 +235,8 @@ function lockOf(entry: KeyValue): HeldLock {
   return { key: entry.key, token: entry.createRevision, owner: lockOwnerOf(entry) };
 }
 
+/** Tokens are not reused, so a lost lock is never held with the same token again. */
 function notHeld(name: string): ServiceError {
-  return new ServiceError("LOCK_HELD", `the lock "${name}" is not held with this token`);
+  const text = `the lock "${name}" is not held with this token`;
+  return new ServiceError("LOCK_HELD", text, { retryable: false });
 }
