@@ -23,7 +23,10 @@ const VARIABLES = {
 
 export function tlsOptions(): readonly Option[] {
   return [
-    new Option("--cacert <file>", "CA certificate to verify the nodes with"),
+    new Option(
+      "--cacert <file>",
+      "CA certificate to verify the nodes with, instead of the CAs of Node.js",
+    ),
     new Option("--cert <file>", "client certificate"),
     new Option("--key <file>", "private key of --cert"),
   ].map((option) => option.env(VARIABLES[option.name() as keyof typeof VARIABLES]));

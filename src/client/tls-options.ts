@@ -3,7 +3,10 @@ import { createSecureContext, type SecureContext } from "node:tls";
 
 /** Options for `https` endpoints. Each is PEM content, not a file path. */
 export interface TlsOptions {
-  /** The CA certificates that verify the nodes. Defaults to the system's CAs. */
+  /**
+   * The CA certificates that verify the nodes. They replace the default, which is the public CAs
+   * built into Node.js. To add the system's CAs to the default, set `NODE_USE_SYSTEM_CA=1`.
+   */
   readonly ca?: string | undefined;
   /** The client certificate. */
   readonly cert?: string | undefined;

@@ -19,7 +19,7 @@ import { isInDate, nameIn, validitiesOf, type Validity } from "./validity.ts";
 export interface TlsFiles {
   readonly cert: string;
   readonly key: string;
-  /** The CA file for verifying the remote side. Null means system CAs, or no verification. */
+  /** The CA file for verifying the remote side. Null: the CAs of Node.js, or no verification. */
   readonly ca: string | null;
   readonly crl: string | null;
   /** A separate certificate for outgoing connections. */
