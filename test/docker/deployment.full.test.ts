@@ -1,14 +1,9 @@
-/**
- * Tests the image under faults and load, with other settings, with Compose, and in membership
- * changes.
- */
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+/** Tests the image under faults and load, with other settings, and in membership changes. */
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { until } from "../support/until.ts";
-import { parseJsonLines } from "../cli/run.ts";
 import { runChaos } from "./chaos.ts";
 import { DockerCluster, type DockerNode, IMAGE } from "./docker-cluster.ts";
 import { engineMissing } from "./engine.ts";
-import { compose, Hosts } from "./hosts.ts";
 
 describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () => {
   let cluster: DockerCluster;
@@ -42,17 +37,6 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     await until("the container is healthy", isHealthy);
     await container.stop();
     expect((await container.inspect()).State.ExitCode).toBe(0);
-  });
-
-  test("three hosts form a TLS cluster with Docker Compose", async ({ skip }) => {
-    skip(compose === null, "Docker Compose is missing");
-    const hosts = new Hosts();
-    onTestFinished(() => hosts.remove());
-    await hosts.start(IMAGE);
-    const isWritten = async () => (await hosts.quorate("put", "k", "v")).code === 0;
-    await until("the cluster accepts writes", isWritten);
-    const nodes = parseJsonLines(await hosts.quorate("status"));
-    expect(nodes.map(({ name }) => name)).toEqual(["n1", "n2", "n3"]);
   });
 
   test("the cluster grows to five members, then shrinks to three without its leader", async () => {

@@ -1,21 +1,17 @@
 /** Runs `deploy/compose` on three simulated hosts, each with its own loopback address. */
-import { execFileSync, spawnSync } from "node:child_process";
-import {
-  copyFileSync,
-  cpSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { execFile, spawnSync } from "node:child_process";
+import { appendFileSync, copyFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { printed, quorate, type Result } from "../cli/run.ts";
-
-const DEPLOY = join(import.meta.dirname, "..", "..", "deploy", "compose");
-const NAMES = ["n1", "n2", "n3"];
-const HOSTS = "127.0.1.";
+import { promisify } from "node:util";
+import { onTestFinished } from "vitest";
+import { textOf } from "../docs/manual.ts";
+import {
+  certificateFilesOf,
+  type Host,
+  type Installation,
+  type Site,
+  settingsFor,
+} from "../docs/production/site.ts";
 
 /** The command of Docker Compose: the plugin, or the older program. Null: neither is installed. */
 export const compose =
@@ -23,50 +19,58 @@ export const compose =
     return spawnSync(program, [...args, "version"]).status === 0;
   }) ?? null;
 
-export class Hosts {
-  readonly #folder = mkdtempSync(join(tmpdir(), "quorate-hosts-"));
+/** Follows the steps for containers in docs/GETTING-STARTED.md. */
+export class Hosts implements Installation {
+  readonly #site: Site;
+  readonly #image: string;
+  readonly #settings: string;
 
-  /** Follows docs/GETTING-STARTED.md, with other addresses. */
-  async start(image: string): Promise<void> {
-    const certs = join(this.#folder, "certs");
-    const nodes = NAMES.map((name, at) => `${name}=${HOSTS}${at + 1}`);
-    printed(await quorate(["certs", "create", "--dir", certs, ...nodes, "root"]));
-    const example = readFileSync(join(DEPLOY, "n1.env"), "utf8").replaceAll("10.0.0.", HOSTS);
-    for (const [at, name] of NAMES.entries()) {
-      const host = join(this.#folder, name);
-      mkdirSync(host);
-      copyFileSync(join(DEPLOY, "docker-compose.yml"), join(host, "docker-compose.yml"));
-      cpSync(certs, join(host, "certs"), { recursive: true });
-      const own = example
-        .replace(/^NAME=.*/m, `NAME=${name}`)
-        .replace(/^ADDRESS=.*/m, `ADDRESS=${HOSTS}${at + 1}`);
-      const owner = `OWNER=${process.getuid?.()}\nIMAGE=${image}\n`;
-      writeFileSync(join(host, ".env"), own + owner);
-      this.#compose(name, "up", "--detach");
+  /** `settings` is the `.env` of n1. */
+  constructor(site: Site, image: string, settings = textOf("deploy/compose/n1.env")) {
+    this.#site = site;
+    this.#image = image;
+    this.#settings = site.adapted(settings);
+  }
+
+  async install(host: Host): Promise<void> {
+    mkdirSync(join(host.folder, "certs"));
+    for (const file of certificateFilesOf(host)) {
+      copyFileSync(join(this.#site.folder, "certs", file), join(host.folder, "certs", file));
     }
+    this.copy(host, "docker-compose.yml");
+    const settings = `${settingsFor(host, this.#settings)}IMAGE=${this.#image}\n`;
+    writeFileSync(join(host.folder, ".env"), settings);
+    onTestFinished(() => this.wipe(host));
+    await this.run(host, this.#site.blocks("With containers")[0]);
   }
 
-  /** Runs the client as `root`. */
-  quorate(...args: readonly string[]): Promise<Result> {
-    const certs = join(this.#folder, "certs");
-    const env = {
-      QUORATE_ENDPOINTS: NAMES.map((_name, at) => `https://${HOSTS}${at + 1}:4001`).join(","),
-      QUORATE_CACERT: join(certs, "ca.crt"),
-      QUORATE_CERT: join(certs, "root.crt"),
-      QUORATE_CERT_KEY: join(certs, "root.key"),
-    };
-    return quorate(args, { env });
+  async acceptPasswords(host: Host): Promise<void> {
+    const [, settings, commands] = this.#site.blocks("Accept passwords and tokens");
+    this.copy(host, "passwords.yml");
+    appendFileSync(join(host.folder, ".env"), `${settings}\n`);
+    await this.run(host, commands);
   }
 
-  #compose(name: string, ...args: readonly string[]): void {
-    const [program = "", ...first] = compose ?? [];
-    const project = ["--project-name", `quorate-test-host-${name}`];
-    const cwd = join(this.#folder, name);
-    execFileSync(program, [...first, ...project, ...args], { cwd, stdio: "pipe" });
+  async wipe(host: Host): Promise<void> {
+    await this.run(host, "docker compose down --volumes");
   }
 
-  remove(): void {
-    for (const name of NAMES) this.#compose(name, "down", "--volumes");
-    rmSync(this.#folder, { recursive: true });
+  async start(host: Host): Promise<void> {
+    await this.run(host, "docker compose up --detach");
+  }
+
+  /** Copies a file of `deploy/compose` to the host. */
+  copy({ folder }: Host, file: string): void {
+    writeFileSync(join(folder, file), textOf(`deploy/compose/${file}`));
+  }
+
+  /** Runs commands in the host's folder, which names the Compose project. Rejects if one fails. */
+  async run({ folder }: Host, commands: string): Promise<void> {
+    const script = commands.replaceAll("docker compose", compose.join(" "));
+    const inherited = Object.entries(process.env).filter(([name]) => {
+      return !/^(COMPOSE_.*|NAME|ADDRESS|CLUSTER|OWNER|IMAGE|ROOT_PASSWORD)$/.test(name);
+    });
+    const env = Object.fromEntries(inherited);
+    await promisify(execFile)("bash", ["-ec", script], { cwd: folder, env });
   }
 }

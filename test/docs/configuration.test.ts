@@ -17,6 +17,16 @@ test("a node accepts the sample file", () => {
   });
 });
 
+test("the sample file requires client certificates, until it also has a root password", () => {
+  const [sample, change] = blocksOf(page, "json").map((block) => JSON.parse(block));
+  const configOf = (keys) => configWith({}, {}, { path: "n1.json", text: JSON.stringify(keys) });
+  expect(configOf(sample)).toMatchObject({ clientCertAuth: true });
+  expect(configOf({ ...sample, ...change })).toMatchObject({
+    clientCertAuth: false,
+    rootPassword: "the password of root",
+  });
+});
+
 test("every setting is listed in its group", () => {
   for (const flag of settingsByFlag.keys()) {
     expect(sectionOf(page, groupOf(flag))).toContain(`\n|\`--${flag}\`|`);

@@ -18,11 +18,14 @@ import { Shell } from "./shell.ts";
 
 /** These blocks install something or need other machines: see test/docker and test/packaging. */
 const OTHER_SUITES = /^(sudo|docker|npm) |https:\/\/10\./m;
+/** production.e2e.test.ts follows the page from here. */
+const PRODUCTION = "\n## Run a cluster on several machines\n";
 const REVISIONS = ["create_revision", "mod_revision", "revision"];
 
 /** The commands of a page in their order. A `text` block shows lines of the cluster's log. */
 function stepsOfPage(path) {
-  const blocks = [...textOf(path).matchAll(/^```(\w+)\n(.*?)\n```/gms)];
+  const [page] = textOf(path).split(PRODUCTION);
+  const blocks = [...page.matchAll(/^```(\w+)\n(.*?)\n```/gms)];
   return blocks.flatMap(([, language, block]) => {
     if (language === "console") return stepsOf(block);
     if (language === "text") return block.split("\n").map((logged) => ({ logged }));

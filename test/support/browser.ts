@@ -25,9 +25,11 @@ function pathOf(name: string | undefined): string | null {
   }
 }
 
-export function launchBrowser(executablePath: string): Promise<Browser> {
+/** `env` replaces the environment, whose home directory decides which CAs the browser trusts. */
+export function launchBrowser(executablePath: string, env = process.env): Promise<Browser> {
   return chromium.launch({
     executablePath,
+    env,
     args: [
       "--disable-background-networking",
       "--disable-component-update",
