@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { until } from "../support/until.ts";
 import { runChaos } from "./chaos.ts";
-import { DockerCluster, type DockerNode, IMAGE } from "./docker-cluster.ts";
+import { DockerCluster, type DockerNode } from "./docker-cluster.ts";
 import { engineMissing } from "./engine.ts";
 
 describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () => {

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { parseEnv } from "node:util";
 import { onTestFinished, test } from "vitest";
 import { NodeProcess } from "../support/node-process.ts";
+import { Recipe } from "./production/recipe.ts";
 import {
   certificateFilesOf,
   type Host,
@@ -11,7 +12,7 @@ import {
   Site,
   settingsFor,
 } from "./production/site.ts";
-import { needMissing } from "./production/users.ts";
+import { needMissing, openConsoleWithCertificate, trustCa } from "./production/users.ts";
 import { followWholeRecipe } from "./production/whole-recipe.ts";
 
 /** Takes the place of systemd. Each host's folder stands for /etc/quorate. */
@@ -64,4 +65,13 @@ class Processes implements Installation {
 test.skipIf(needMissing !== null)("the cluster ends usable, and is never open", async () => {
   const site = new Site();
   await followWholeRecipe(site, new Processes(site));
+});
+
+test.skipIf(needMissing !== null)("a browser with a certificate needs no password", async () => {
+  const site = new Site();
+  const recipe = new Recipe(site, new Processes(site));
+  await recipe.foundCluster();
+  await recipe.createUsers();
+  await trustCa(site);
+  await openConsoleWithCertificate(site);
 });

@@ -42,7 +42,7 @@ describe("locks", () => {
     expect(adviceIn(await renew("expired", token))).toEqual(FINAL);
   });
 
-  test("the renewal of a released lock is not retryable, even if its owner has it again", async () => {
+  test("the renewal of a released lock is not retryable, even for the same owner", async () => {
     const { token } = JSON.parse((await acquire("released", "a")).text);
     await site.send(`/v1/locks/released?token=${token}`, { method: "DELETE" });
     expect((await acquire("released", "a")).status).toBe(200);

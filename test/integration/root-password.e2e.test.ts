@@ -1,5 +1,6 @@
 /** `--root-password` on real nodes. */
 import { expect, onTestFinished, test } from "vitest";
+import { backupIn, temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { basic, call } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
@@ -35,4 +36,20 @@ test("--root-password applies from the start, and never reverts a changed passwo
   expect(cluster.member("n2").process.messages("warn").join()).not.toContain("--root-password");
   expect(await put(node, headers)).toBe(401);
   expect(await put(node, basic("root", "changed"))).toBeLessThan(300);
+});
+
+test("--root-password protects a restored backup that has no authentication", async () => {
+  const { file } = await backupIn(temporaryFolder());
+  const settings = { "root-password": "canary", "restore-from": file };
+  const cluster = await Cluster.start({ size: 1, settings, stopped: true });
+  onTestFinished(() => cluster[Symbol.asyncDispose]());
+  const node = cluster.member("n1");
+  node.start();
+  const url = `${node.url}/keys/a/`;
+  const firstStatus = await until("the node serves", async () => {
+    const status = (await call(url).catch(() => null))?.status ?? 503;
+    return status === 503 ? null : status;
+  });
+  expect(firstStatus).toBe(401);
+  expect((await call(url, { headers: basic("root", "canary") })).body).toEqual({ value: "3" });
 });

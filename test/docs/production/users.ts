@@ -1,8 +1,9 @@
 /** The users of the finished cluster: a program, a person with Chromium, and Prometheus. */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { copyFileSync, cpSync, readFileSync, writeFileSync } from "node:fs";
+import { copyFileSync, cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { chromium } from "playwright-core";
 import { expect } from "vitest";
 import { parse, stringify } from "yaml";
 import { ConsolePage } from "../../integration/console-page.ts";
@@ -11,15 +12,17 @@ import { call } from "../../support/client.ts";
 import { hasSecondLoopback } from "../../support/platform.ts";
 import { freePorts } from "../../support/ports.ts";
 import { eventually } from "../../support/until.ts";
-import { sectionOf, textOf } from "../manual.ts";
+import { blocksOf, sectionOf, textOf } from "../manual.ts";
 import { PASSWORD, type Site } from "./site.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..", "..");
+const REMEDY = sectionOf(textOf("docs/TROUBLESHOOTING.md"), "A browser or Prometheus is refused");
+
 const isInstalled = (tool: string): boolean => spawnSync("which", [tool]).status === 0;
 
 /** What this machine lacks for the recipe, or null. */
 export const needMissing: string | null =
-  ["curl", "certutil", "prometheus"].find((tool) => !isInstalled(tool)) ??
+  ["curl", "openssl", "certutil", "prometheus"].find((tool) => !isInstalled(tool)) ??
   (browserPath === null ? "Chromium" : null) ??
   (hasSecondLoopback ? null : "the address 127.0.0.2");
 
@@ -44,10 +47,9 @@ export async function trustCa(site: Site): Promise<void> {
   await site.run(site.blocks("Open the console")[0]);
 }
 
-/** While the nodes require certificates, the browser shows the error that Troubleshooting quotes. */
+/** While nodes require certificates, the browser shows the error that Troubleshooting quotes. */
 export async function meetRefusal(site: Site): Promise<void> {
-  const remedy = sectionOf(textOf("docs/TROUBLESHOOTING.md"), "A browser or Prometheus is refused");
-  const [quoted] = remedy.match(/^\{"code":.*(?=…)/m);
+  const [quoted] = REMEDY.match(/^\{"code":.*(?=…)/m);
   await withConsole(site, (ui) => ui.shows(quoted));
 }
 
@@ -62,11 +64,33 @@ export async function openConsole(site: Site): Promise<void> {
   });
 }
 
+/** Troubleshooting's remedy for nodes that must keep requiring certificates. */
+export async function openConsoleWithCertificate(site: Site): Promise<void> {
+  const [commands] = blocksOf(REMEDY, "sh");
+  await site.run(`${commands} -passout pass:secret`);
+  // This command and the preference stand for the browser's dialogs.
+  await site.run('pk12util -d "sql:$store" -i ann.p12 -W secret');
+  const exceptions = { auto_select_certificate: { "*,*": { setting: { filters: [{}] } } } };
+  const profile = join(site.folder, "profile");
+  mkdirSync(join(profile, "Default"), { recursive: true });
+  const preferences = JSON.stringify({ profile: { content_settings: { exceptions } } });
+  writeFileSync(join(profile, "Default", "Preferences"), preferences);
+
+  const options = { executablePath: browserPath, env: site.env };
+  await using browser = await chromium.launchPersistentContext(profile, options);
+  const ui = await ConsolePage.open(browser, consoleUrl(site));
+  await ui.shows("The cluster is healthy");
+  await ui.shows("ann", ".user");
+}
+
 async function withConsole(site: Site, use: (ui: ConsolePage) => Promise<void>): Promise<void> {
-  const section = sectionOf(textOf("docs/GETTING-STARTED.md"), "Open the console");
-  const [url] = site.adapted(section).match(/https:.*?\/ui/);
   await using browser = await launchBrowser(browserPath, site.env);
-  await use(await ConsolePage.open(browser, url));
+  await use(await ConsolePage.open(browser, consoleUrl(site)));
+}
+
+function consoleUrl(site: Site): string {
+  const section = sectionOf(textOf("docs/GETTING-STARTED.md"), "Open the console");
+  return site.adapted(section).match(/https:.*?\/ui/)[0];
 }
 
 /** Runs Prometheus with the shipped files and the manual's job, until it has scraped all nodes. */
