@@ -1,7 +1,7 @@
 /** The state of a call across its attempts, and their timing. */
 import type { Call, Lane } from "./call.ts";
 import { combineFailures } from "./call-failures.ts";
-import { now } from "./clock.ts";
+import { recentNow } from "./clock.ts";
 import { isTransient, QuorateError } from "./error.ts";
 
 /** The minimum wait for an attempt before the next. Normally that is half of the remaining time. */
@@ -45,7 +45,7 @@ export function latestStartOf(call: Pick<PendingCall, "endsAt" | "timeoutMs">): 
 /** The timeout of the next attempt, and how long it runs alone. */
 export function attemptTimes(pending: PendingCall): { timeoutMs: number; hedgeMs: number } {
   const { kind, waitMs = 0 } = pending.call;
-  const timeoutMs = Math.ceil(Math.max(1, pending.endsAt - now()));
+  const timeoutMs = Math.ceil(Math.max(1, pending.endsAt - recentNow()));
   if (kind === "once") return { timeoutMs, hedgeMs: timeoutMs };
   const halfMs = Math.ceil(waitMs + Math.max((timeoutMs - waitMs) / 2, ATTEMPT_MIN_MS));
   const hedgeMs = Math.min(halfMs, pending.hedgeMs ?? halfMs);

@@ -16,7 +16,7 @@ import {
 } from "./attempts.ts";
 import type { Call, CallOptions, InternalCallOptions, Lane } from "./call.ts";
 import { closedError, combineFailures, queueTimeoutError, timeoutError } from "./call-failures.ts";
-import { now } from "./clock.ts";
+import { recentNow } from "./clock.ts";
 import { ConnectionQueue } from "./connection-queue.ts";
 import {
   type Endpoint,
@@ -126,7 +126,7 @@ export class Caller {
       call: { ...call, headers: { ...call.headers, ...key } },
       lane: options.connectionLane ?? "ordinary",
       timeoutMs,
-      endsAt: now() + timeoutMs + (call.waitMs ?? 0),
+      endsAt: recentNow() + timeoutMs + (call.waitMs ?? 0),
       hedgeMs: options.hedgeMs,
       signal: attempts.signal,
       failures: [],
@@ -162,7 +162,8 @@ export class Caller {
         failures.push(this.#unsentError());
         break;
       }
-      const retriesEndAt = call.kind === "write" ? now() + WRITE_RETRY_MAX_MS : pending.endsAt;
+      const retriesEndAt =
+        call.kind === "write" ? recentNow() + WRITE_RETRY_MAX_MS : pending.endsAt;
       const result = await this.#attemptUntilSlow(pending, turn, queue);
       if (result.kind === "succeeded") return result.body;
       const { error } = result;
@@ -191,12 +192,15 @@ export class Caller {
   /** Returns the index of the endpoint, or null if the call ends before a connection is free. */
   async #wait(queue: ConnectionQueue, waiter: Waiter): Promise<number | null> {
     const waiting = new LinkedController(this.#closing.signal, waiter.signal);
-    const timer = setTimeout(() => waiting.abort(), Math.max(0, latestStartOf(waiter) - now()));
+    const timer = setTimeout(
+      () => waiting.abort(),
+      Math.max(0, latestStartOf(waiter) - recentNow()),
+    );
     const turn = await queue.wait(waiting.signal, waiter.failures.length > 0);
     clearTimeout(timer);
     waiting.unlink();
     // The timer is late if the event loop is busy, or after a suspend.
-    if (turn === null || now() < latestStartOf(waiter)) return turn;
+    if (turn === null || recentNow() < latestStartOf(waiter)) return turn;
     queue.release(turn);
     return null;
   }
@@ -237,7 +241,7 @@ export class Caller {
     const endpoint = this.#endpointAt(url);
     const timeoutMs = this.#begin(options);
     const { signal } = options;
-    const endsAt = now() + timeoutMs;
+    const endsAt = recentNow() + timeoutMs;
     const queue =
       this.#nodeQueues.get(endpoint.origin) ?? new ConnectionQueue(this.#maxConnections, () => 0);
     this.#nodeQueues.set(endpoint.origin, queue);
@@ -248,7 +252,11 @@ export class Caller {
       throw this.#unsentError();
     }
     const send = (combined: AbortSignal) => this.#http.request(endpoint, request, combined);
-    const response = this.#withTimeout(Math.max(1, endsAt - now()), { endpoint, signal }, send);
+    const response = this.#withTimeout(
+      Math.max(1, endsAt - recentNow()),
+      { endpoint, signal },
+      send,
+    );
     return parseJsonBody<Body>(await response.finally(() => queue.release(node)));
   }
 
@@ -412,20 +420,20 @@ export class Caller {
     const isAllUnreachable = pending.unreachable.size === this.#endpoints.length;
     if (!mayRepeat || (isAllUnreachable && !isRelease)) return false;
     // An unsent request adds no load: it needs no backoff.
-    if (isUnsent && !isAllUnreachable && now() < endsAt) return true;
+    if (isUnsent && !isAllUnreachable && recentNow() < endsAt) return true;
     pending.unreachable.clear();
     const longestMs = isRelease ? pending.timeoutMs * RELEASE_BACKOFF_SHARE : undefined;
     const ms = backoffMs(failures.length, longestMs);
     if (!this.#reserveRetry(pending, error, ms)) return false;
     await pauseWhileOpen(ms, this.#closing.signal, signal);
     // After a suspend, the cluster may have forgotten the idempotency key.
-    return now() < endsAt;
+    return recentNow() < endsAt;
   }
 
   /** Charges a retry after `delayMs` to the budget. False if it or the deadline allows none. */
   #reserveRetry(pending: PendingCall, error: QuorateError, delayMs: number): boolean {
     const { failures, call } = pending;
-    if (now() + delayMs >= latestStartOf(pending)) return false;
+    if (recentNow() + delayMs >= latestStartOf(pending)) return false;
     if (call.kind === "release") return true;
     const isFirst = failures.every((each) => each === error || each.code === "UNREACHABLE");
     return (isFirst && NODE_FAILURES.has(error.code)) || this.#budget.spend();
