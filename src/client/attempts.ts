@@ -2,6 +2,7 @@
 import type { Call, Lane } from "./call.ts";
 import { combineFailures } from "./call-failures.ts";
 import { recentNow } from "./clock.ts";
+import type { Wait } from "./connection-queue.ts";
 import { isTransient, QuorateError } from "./error.ts";
 
 /** The minimum wait for an attempt before the next. Normally that is half of the remaining time. */
@@ -40,6 +41,13 @@ export interface PendingCall<Body = unknown> {
 /** The latest time, by `now()`, at which a delayed attempt may start. */
 export function latestStartOf(call: Pick<PendingCall, "endsAt" | "timeoutMs">): number {
   return call.endsAt - Math.min(TIME_LEFT_MIN_MS, call.timeoutMs / 10);
+}
+
+/** Describes the wait of the next attempt for a connection. */
+export function waitOf(
+  call: Pick<PendingCall, "endsAt" | "timeoutMs" | "signal" | "failures">,
+): Wait {
+  return { until: latestStartOf(call), signal: call.signal, isRetry: call.failures.length > 0 };
 }
 
 /** The timeout of the next attempt, and how long it runs alone. */

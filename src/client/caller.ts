@@ -12,6 +12,7 @@ import {
   keepSlowAttempt,
   latestStartOf,
   type PendingCall,
+  waitOf,
   WRITE_RETRY_MAX_MS,
 } from "./attempts.ts";
 import type { Call, CallOptions, InternalCallOptions, Lane } from "./call.ts";
@@ -59,8 +60,6 @@ const NODE_FAILURES = new Set([
   "SHUTTING_DOWN",
   "NOT_READY",
 ]);
-
-type Waiter = Pick<PendingCall, "endsAt" | "timeoutMs" | "failures"> & Pick<CallOptions, "signal">;
 
 type AttemptResult<Body> =
   | { readonly kind: "succeeded"; readonly body: Body }
@@ -157,9 +156,9 @@ export class Caller {
     for (;;) {
       const queue = this.#queueOf(pending);
       const turn =
-        queue === null ? this.#turn : (queue.take() ?? (await this.#wait(queue, pending)));
-      if (turn === null || this.#closing.signal.aborted) {
-        failures.push(this.#unsentError());
+        queue === null ? this.#turn : (queue.take() ?? (await queue.wait(waitOf(pending))));
+      if (turn === null) {
+        failures.push(queueTimeoutError(this.#maxConnections));
         break;
       }
       const retriesEndAt =
@@ -187,27 +186,6 @@ export class Caller {
       this.#lanes.get(lane) ?? new ConnectionQueue(this.#maxConnections, () => this.#turn);
     this.#lanes.set(lane, queue);
     return queue;
-  }
-
-  /** Returns the index of the endpoint, or null if the call ends before a connection is free. */
-  async #wait(queue: ConnectionQueue, waiter: Waiter): Promise<number | null> {
-    const waiting = new LinkedController(this.#closing.signal, waiter.signal);
-    const timer = setTimeout(
-      () => waiting.abort(),
-      Math.max(0, latestStartOf(waiter) - recentNow()),
-    );
-    const turn = await queue.wait(waiting.signal, waiter.failures.length > 0);
-    clearTimeout(timer);
-    waiting.unlink();
-    // The timer is late if the event loop is busy, or after a suspend.
-    if (turn === null || recentNow() < latestStartOf(waiter)) return turn;
-    queue.release(turn);
-    return null;
-  }
-
-  #unsentError(): QuorateError {
-    const isClosed = this.#closing.signal.aborted;
-    return isClosed ? closedError("not_applied") : queueTimeoutError(this.#maxConnections);
   }
 
   /** Waits until an attempt ends, or until it is slow and another may start beside it. */
@@ -245,12 +223,12 @@ export class Caller {
     const queue =
       this.#nodeQueues.get(endpoint.origin) ?? new ConnectionQueue(this.#maxConnections, () => 0);
     this.#nodeQueues.set(endpoint.origin, queue);
-    const node =
-      queue.take() ?? (await this.#wait(queue, { endsAt, timeoutMs, signal, failures: [] }));
-    if (node === null) {
-      signal?.throwIfAborted();
-      throw this.#unsentError();
-    }
+    const waiting = new LinkedController(signal);
+    const wait = waitOf({ endsAt, timeoutMs, signal: waiting.signal, failures: [] });
+    const node = queue.take() ?? (await queue.wait(wait));
+    waiting.unlink();
+    if (node === null)
+      throw signal?.aborted ? signal.reason : queueTimeoutError(this.#maxConnections);
     const send = (combined: AbortSignal) => this.#http.request(endpoint, request, combined);
     const response = this.#withTimeout(
       Math.max(1, endsAt - recentNow()),
@@ -400,6 +378,8 @@ export class Caller {
     { endpoint, signal }: { readonly endpoint: Endpoint; readonly signal: AbortSignal | undefined },
     work: (combined: AbortSignal) => Promise<T>,
   ): Promise<T> {
+    // The request was waiting for a connection or a retry.
+    if (this.#closing.signal.aborted) throw closedError("not_applied");
     const attempt = new LinkedController(this.#closing.signal, signal);
     const timer = setTimeout(() => attempt.abort(timeoutError(endpoint)), ms);
     try {

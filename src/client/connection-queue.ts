@@ -4,9 +4,17 @@
  * A waiting request is not yet bound to a node. So it never waits for a node that the client has
  * left, and it certainly has not been sent if it gives up.
  */
+import { recentNow } from "./clock.ts";
 
 /** Starts a waiting request at this node. */
 type Admit = (node: number) => void;
+
+export interface Wait {
+  /** The time at which the request gives up, by `now()`. */
+  readonly until: number;
+  readonly signal: AbortSignal;
+  readonly isRetry: boolean;
+}
 
 /** A queue from which any item can also be removed in constant time. */
 class Waiters {
@@ -46,17 +54,25 @@ export class ConnectionQueue {
     return node;
   }
 
-  /** Waits until a connection is free, and occupies it. Returns null if the signal aborts first. */
-  wait(signal: AbortSignal, isRetry: boolean): Promise<number | null> {
-    if (signal.aborted) return Promise.resolve(null);
+  /** Waits until a connection is free, and occupies it. Returns null if the wait ends first. */
+  async wait({ until, signal, isRetry }: Wait): Promise<number | null> {
+    if (signal.aborted) return null;
     const { promise, resolve } = Promise.withResolvers<number | null>();
     const waiters = isRetry ? this.#retries : this.#others;
-    waiters.all.add(resolve);
-    signal.addEventListener("abort", () => {
+    const giveUp = (): void => {
       waiters.all.delete(resolve);
       resolve(null);
-    });
-    return promise;
+    };
+    waiters.all.add(resolve);
+    signal.addEventListener("abort", giveUp);
+    const timer = setTimeout(giveUp, Math.max(0, until - recentNow()));
+    const node = await promise;
+    clearTimeout(timer);
+    signal.removeEventListener("abort", giveUp);
+    // The timer is late if the event loop is busy, or after a suspend.
+    if (node === null || recentNow() < until) return node;
+    this.release(node);
+    return null;
   }
 
   release(node: number): void {

@@ -104,9 +104,11 @@ describe("a call that ends while it waits for a connection", () => {
 
   test("is not applied if the client is closed, unlike the calls that were sent", async () => {
     const { client, busy } = await busyClient();
-    const [waiting] = many(1, () => client.put("late", "v"));
+    const waiting = many(3 * LIMIT, () => client.put("late", "v"));
     await client.close();
-    expect(await waiting).toMatchObject({ code: "CLOSED", outcome: "not_applied" });
+    for (const error of await Promise.all(waiting)) {
+      expect(error).toMatchObject({ code: "CLOSED", outcome: "not_applied" });
+    }
     expect(await busy[0]).toMatchObject({ code: "CLOSED", outcome: "unknown" });
   });
 
