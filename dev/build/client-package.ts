@@ -29,7 +29,7 @@ const manifest = {
   license,
   type,
   // The client also runs on the later versions on which a node does not.
-  engines: { node: engines.node.split(" ")[0] },
+  engines: { node: engines.node.replace(/^\^([\d.]+) .*/, ">=$1") },
   // Node.js and bundlers use the ES module even for `require`, so a program has one QuorateError.
   exports: {
     types: "./index.d.ts",

@@ -11,7 +11,7 @@ const { client, end } = await clusterAndClient({ size: 1 });
 afterAll(end);
 
 test("make test-oldest installs the oldest supported Node.js", () => {
-  expect(`>=${oldest.devDependencies.node}`).toBe(`${project.engines.node.split(" ")[0]}.0`);
+  expect(`^${oldest.devDependencies.node}`).toBe(`${project.engines.node.split(" ")[0]}.0`);
 });
 
 test("requests leave no memory behind", async () => {

@@ -60,7 +60,7 @@ function checkout(oldest: string) {
     write(`${folder}/package-lock.json`, { lockfileVersion: 3, packages });
   };
   const tool = { name: "tool", version: "1.0.0" };
-  writePackage(".", { ...PROJECT, engines: { node: `>=${oldest} <23 || >=23.8` } }, tool);
+  writePackage(".", { ...PROJECT, engines: { node: `^${oldest} || >=23.8` } }, tool);
   for (const folder of ["dev/pinned-node", "dev/oldest-node"]) writePackage(folder, {}, NODE);
   const version = () => run("node_modules/.bin/node --version").stdout.trim();
   return { cwd, run, version };
