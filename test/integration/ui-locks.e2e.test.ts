@@ -178,3 +178,21 @@ browserTest("each color in Usage has one meaning", async () => {
     expect(new Set(colors).size, colorScheme).toBe(4);
   }
 });
+
+browserTest("the list of keys shows the renewal of a lease, which changes no key", async () => {
+  const { browser, url, api } = await start();
+  const { id } = await api("POST", "/v1/leases", { ttl: 50 });
+  await api("PUT", "/v1/kv/workers/a", { value: "here", lease: id });
+  const ui = await ConsolePage.open(browser, `${url}/ui#/keys?prefix=workers/`);
+  const cell = ui.page.locator(".listing tbody td").last();
+  const secondsLeft = async () => Number.parseInt(await cell.innerText());
+  await until("the TTL has run for a while", async () => (await secondsLeft()) <= 44);
+  await until(
+    "the renewal is shown",
+    async () => {
+      await api("PUT", `/v1/leases/${id}`);
+      return (await secondsLeft()) > 44;
+    },
+    60_000,
+  );
+});

@@ -1,12 +1,12 @@
 /** The keys below the selected prefix, now or at an earlier revision. */
-import { html } from "./html.js";
+import { html, useRef } from "./html.js";
 import { keyAfterFolder, keyLabel } from "./bytes.js";
 import { Changes } from "./changes.js";
 import { openDialog } from "./dialog.js";
 import { newDraft } from "./draft.js";
 import { bytes, NONE, plural } from "./format.js";
 import { unlessHidden } from "./hidden-values.js";
-import { usePages, useRead, whenKeysChange } from "./hooks.js";
+import { periodically, usePages, useRead, whenKeysChange } from "./hooks.js";
 import { countKeys, deletePrefix, listKeys } from "./key-api.js";
 import { LOCKS_PREFIX } from "./lock-renewals.js";
 import { CopyAsCurl, PaneHead } from "./pane-header.js";
@@ -56,7 +56,11 @@ function Listing() {
     const withPreview = (row) => (row.isFolder ? row : { ...row, preview: previewOf(row) });
     return { items: items.map(withPreview), next };
   };
-  const { data, error, pager } = usePages(read, wanted, whenKeysChange());
+  // The renewal of a lease changes no key.
+  const hasExpiry = useRef(false);
+  const trigger = `${whenKeysChange()} ${hasExpiry.current && periodically()}`;
+  const { data, error, pager } = usePages(read, wanted, trigger);
+  hasExpiry.current = Boolean(data?.items.some(({ expiresAt }) => expiresAt));
   const when = revision === null ? "" : ` at revision ${withTime(revision)}`;
   const isHidden = prefix === "" && error?.code === "PERMISSION_DENIED";
   const link = ({ key, isFolder }) => {
