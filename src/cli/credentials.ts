@@ -1,6 +1,6 @@
 /** Reads the credentials of a command from its flags and environment variables. */
 import { Option } from "commander";
-import type { ClientOptions } from "../client/index.ts";
+import type { Identity } from "../client/endpoint.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import type { Passwords } from "./input.ts";
 import { hideSecrets } from "./secrets.ts";
@@ -21,7 +21,7 @@ export function userOption(): Option {
 export async function resolveCredentials(
   { user }: CredentialFlags,
   passwords: Passwords,
-): Promise<Pick<ClientOptions, "user" | "password" | "token">> {
+): Promise<Identity> {
   const token = process.env[TOKEN]?.trim();
   if (user === undefined || user === "") return token ? { token } : {};
   if (token && user === process.env[USER]) {

@@ -7,6 +7,9 @@
 export type RefusedNames = ReadonlyMap<string, string>;
 
 const TIMEOUT_MAX_MS = 300_000;
+const TTL_MIN_MS = 100;
+/** Objects that a caller may pass in place of options by mistake. So are all iterables. */
+const VALUE_CLASSES: ReadonlySet<string> = new Set(["AbortSignal", "Date", "Promise", "URL"]);
 
 /** Returns `Object`, `Array`, `Promise` or the name of another built-in class. */
 function classOf(value: unknown): string {
@@ -37,14 +40,14 @@ export function optional<Value, Result>(
   return value === undefined ? undefined : validate(name, value);
 }
 
-/** Refuses null, arrays and promises. A module counts as an object, as it may hold settings. */
+/** Accepts an instance of any class that can hold fields, such as an AbortController. */
 export function validateObject<T extends object>(
   name: string,
   value: T,
   refused?: RefusedNames,
 ): T {
-  const found = classOf(value);
-  if (found !== "Object" && found !== "Module") throw wrongType(name, "an object", value);
+  const isObject = typeof value === "object" && value !== null && !(Symbol.iterator in value);
+  if (!isObject || VALUE_CLASSES.has(classOf(value))) throw wrongType(name, "an object", value);
   if (refused !== undefined) refuseNames(value, refused);
   return value;
 }
@@ -146,6 +149,12 @@ export function optionalInteger(
 export function durationToSeconds(name: string, ms: number): number {
   if (Number.isFinite(ms) && ms >= 0) return ms / 1_000;
   throw wrongNumber(name, "a number of milliseconds", ms);
+}
+
+/** The node's own error would name the parameter `ttl`, and advise seconds. */
+export function ttlToSeconds(name: string, ms: number): number {
+  if (Number.isFinite(ms) && ms >= TTL_MIN_MS) return ms / 1_000;
+  throw wrongNumber(name, `a number of milliseconds of at least ${TTL_MIN_MS}`, ms);
 }
 
 /** Accepts only well-formed Unicode, because other text would change when it is encoded. */

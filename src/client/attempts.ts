@@ -8,10 +8,16 @@ import { isTransient, QuorateError } from "./error.ts";
 /** The minimum wait for an attempt before the next. Normally that is half of the remaining time. */
 const ATTEMPT_MIN_MS = 1_000;
 /**
- * The minimum time left for a retry, or for a request that has waited for a connection. If it timed
- * out, it would turn a definite failure into an unknown outcome.
+ * The minimum time left for a retry. A retry that times out would turn a definite rejection into an
+ * unknown outcome.
  */
-const TIME_LEFT_MIN_MS = 100;
+const RETRY_MIN_MS = 100;
+/** The same for a call that has waited for a connection, which suggests a slow link or node. */
+const WAITED_MIN_MS = 1_000;
+/** Neither minimum exceeds this fraction of the timeout. */
+const TIME_LEFT_SHARE = 1 / 10;
+/** How long a renewal or a release waits for a connection, as a fraction of its timeout. */
+const UPKEEP_WAIT_SHARE = 1 / 8;
 /**
  * How long a write is retried after an attempt with an unknown outcome. This is half of the minimum
  * time for which the cluster retains idempotency keys.
@@ -38,16 +44,28 @@ export interface PendingCall<Body = unknown> {
   readonly late: { resolve(body: Body): void; reject(error: QuorateError): void };
 }
 
-/** The latest time, by `now()`, at which a delayed attempt may start. */
+/** The latest time, by `now()`, at which a retry may start. */
+export function latestRetryOf({ endsAt, timeoutMs }: PendingCall): number {
+  return endsAt - Math.min(RETRY_MIN_MS, timeoutMs * TIME_LEFT_SHARE);
+}
+
+/** The latest time, by `now()`, at which an attempt may start after a wait for a connection. */
 export function latestStartOf(call: Pick<PendingCall, "endsAt" | "timeoutMs">): number {
-  return call.endsAt - Math.min(TIME_LEFT_MIN_MS, call.timeoutMs / 10);
+  return call.endsAt - Math.min(WAITED_MIN_MS, call.timeoutMs * TIME_LEFT_SHARE);
+}
+
+/** The lane of the next attempt. */
+export function laneOf({ lane, slow }: PendingCall): Lane {
+  if (slow.length === 0 || lane === "unlimited") return lane;
+  return lane === "upkeep" ? "unlimited" : "repeats";
 }
 
 /** Describes the wait of the next attempt for a connection. */
-export function waitOf(
-  call: Pick<PendingCall, "endsAt" | "timeoutMs" | "signal" | "failures">,
-): Wait {
-  return { until: latestStartOf(call), signal: call.signal, isRetry: call.failures.length > 0 };
+export function waitOf(pending: PendingCall): Wait {
+  const { lane, timeoutMs, signal, failures } = pending;
+  const longestMs = lane === "upkeep" ? timeoutMs * UPKEEP_WAIT_SHARE : timeoutMs;
+  const until = Math.min(recentNow() + longestMs, latestStartOf(pending));
+  return { until, signal, isRetry: failures.length > 0 };
 }
 
 /** The timeout of the next attempt, and how long it runs alone. */

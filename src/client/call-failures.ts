@@ -43,7 +43,7 @@ export function closedError(outcome: Outcome): QuorateError {
 
 export function queueTimeoutError(limit: number): QuorateError {
   const facts = { code: "NO_ANSWER", outcome: "not_applied", retryable: true } as const;
-  const advice = "make fewer calls at once, or raise timeoutMs or maxConnections";
+  const advice = "if the cluster is healthy, raise timeoutMs or maxConnections";
   const text = `the request timed out while it waited for one of ${limit} connections`;
   return new QuorateError(`${text}: ${advice}`, facts);
 }

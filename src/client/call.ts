@@ -14,12 +14,14 @@ export interface CallOptions {
  * Each lane has its own connections, so a call waits only for calls of the same lane.
  *
  * - `ordinary`: all calls that the other lanes do not name.
- * - `upkeep`: renewals and releases.
+ * - `local`: reads that need no quorum. Without one, ordinary calls fill their lane.
  * - `locking`: requests for a lock that do not wait for it.
+ * - `upkeep`: renewals and releases. A long wait would cost a lock, so it ends on a new connection.
+ * - `repeats`: attempts that start beside a slow one, whose connection may be dead.
  * - `unlimited`: the calls of a watch or of a wait for a lock. Each of those holds a connection for
  *   a long time anyway, and sends one request at a time.
  */
-export type Lane = "ordinary" | "upkeep" | "locking" | "unlimited";
+export type Lane = "ordinary" | "local" | "locking" | "upkeep" | "repeats" | "unlimited";
 
 /** The options that only the client's own calls set. */
 export interface InternalCallOptions extends CallOptions {

@@ -10,6 +10,8 @@ import {
   attemptTimes,
   isPendingAfter,
   keepSlowAttempt,
+  laneOf,
+  latestRetryOf,
   latestStartOf,
   type PendingCall,
   waitOf,
@@ -19,13 +21,7 @@ import type { Call, CallOptions, InternalCallOptions, Lane } from "./call.ts";
 import { closedError, combineFailures, queueTimeoutError, timeoutError } from "./call-failures.ts";
 import { recentNow } from "./clock.ts";
 import { ConnectionQueue } from "./connection-queue.ts";
-import {
-  type Endpoint,
-  type Identity,
-  parseEndpoint,
-  parseEndpoints,
-  validateIdentity,
-} from "./endpoint.ts";
+import { type Endpoint, type Identity, parseEndpoint, parseEndpoints } from "./endpoint.ts";
 import { badResponseError, isTransient, QuorateError } from "./error.ts";
 import { HttpClient, type HttpRequest, type HttpResponse, type HttpStream } from "./http-client.ts";
 import { LinkedController } from "./linked-controller.ts";
@@ -85,7 +81,7 @@ export class Caller {
   constructor(options: CallerOptions) {
     const { user, password, token, maxConnections = MAX_CONNECTIONS_DEFAULT } = options;
     this.#options = options;
-    this.#identity = validateIdentity({ user, password, token });
+    this.#identity = { user, password, token };
     const scheme = options.ca === undefined && options.cert === undefined ? "http" : "https";
     this.#endpoints = parseEndpoints(options, { scheme, identity: this.#identity });
     this.#timeoutMs = validateTimeout("timeoutMs", options.timeoutMs);
@@ -96,6 +92,11 @@ export class Caller {
   /** The endpoint URLs, without credentials. */
   get endpoints(): readonly string[] {
     return this.#endpoints.map(({ url }) => url);
+  }
+
+  /** The index of the endpoint that gets the next request. */
+  get currentIndex(): number {
+    return this.#turn;
   }
 
   get timeoutMs(): number {
@@ -154,16 +155,16 @@ export class Caller {
   async #sendWithRetries<Body>(pending: PendingCall<Body>): Promise<Body> {
     const { call, signal, failures } = pending;
     for (;;) {
-      const queue = this.#queueOf(pending);
-      const turn =
-        queue === null ? this.#turn : (queue.take() ?? (await queue.wait(waitOf(pending))));
-      if (turn === null) {
+      const queue = this.#queueOf(laneOf(pending));
+      const slot = queue === null ? null : (queue.take() ?? (await queue.wait(waitOf(pending))));
+      if (queue !== null && slot === null && pending.lane !== "upkeep") {
         failures.push(queueTimeoutError(this.#maxConnections));
         break;
       }
+      const turn = slot ?? this.#turn;
       const retriesEndAt =
         call.kind === "write" ? recentNow() + WRITE_RETRY_MAX_MS : pending.endsAt;
-      const result = await this.#attemptUntilSlow(pending, turn, queue);
+      const result = await this.#attemptUntilSlow(pending, turn, slot === null ? null : queue);
       if (result.kind === "succeeded") return result.body;
       const { error } = result;
       if (error.outcome === "unknown") pending.endsAt = Math.min(pending.endsAt, retriesEndAt);
@@ -178,10 +179,8 @@ export class Caller {
     throw combineFailures(failures, call);
   }
 
-  /** Returns null if the next attempt does not wait for a connection. */
-  #queueOf({ lane, slow }: PendingCall): ConnectionQueue | null {
-    // Connections that hang could fill the lane, and the locks would expire behind them.
-    if (lane === "unlimited" || (lane === "upkeep" && slow.length > 0)) return null;
+  #queueOf(lane: Lane): ConnectionQueue | null {
+    if (lane === "unlimited") return null;
     const queue =
       this.#lanes.get(lane) ?? new ConnectionQueue(this.#maxConnections, () => this.#turn);
     this.#lanes.set(lane, queue);
@@ -224,8 +223,9 @@ export class Caller {
       this.#nodeQueues.get(endpoint.origin) ?? new ConnectionQueue(this.#maxConnections, () => 0);
     this.#nodeQueues.set(endpoint.origin, queue);
     const waiting = new LinkedController(signal);
-    const wait = waitOf({ endsAt, timeoutMs, signal: waiting.signal, failures: [] });
-    const node = queue.take() ?? (await queue.wait(wait));
+    const until = latestStartOf({ endsAt, timeoutMs });
+    const node =
+      queue.take() ?? (await queue.wait({ until, signal: waiting.signal, isRetry: false }));
     waiting.unlink();
     if (node === null)
       throw signal?.aborted ? signal.reason : queueTimeoutError(this.#maxConnections);
@@ -413,7 +413,7 @@ export class Caller {
   /** Charges a retry after `delayMs` to the budget. False if it or the deadline allows none. */
   #reserveRetry(pending: PendingCall, error: QuorateError, delayMs: number): boolean {
     const { failures, call } = pending;
-    if (recentNow() + delayMs >= latestStartOf(pending)) return false;
+    if (recentNow() + delayMs >= latestRetryOf(pending)) return false;
     if (call.kind === "release") return true;
     const isFirst = failures.every((each) => each === error || each.code === "UNREACHABLE");
     return (isFirst && NODE_FAILURES.has(error.code)) || this.#budget.spend();

@@ -1,7 +1,7 @@
 /** `QuorateClient`, the entry point of the client library. */
 import { validateInteger, validateObject, wrongType } from "./arguments.ts";
 import { Caller, type CallOptions } from "./caller.ts";
-import type { Identity } from "./endpoint.ts";
+import { type Credentials, validateIdentity } from "./endpoint.ts";
 import { Cluster } from "./cluster.ts";
 import { Election } from "./election.ts";
 import { badResponseError } from "./error.ts";
@@ -51,7 +51,7 @@ import type { Entry, Value } from "./values.ts";
 import { watch, type WatchOptions } from "./watch.ts";
 import type { WatchEvent } from "./watch-stream.ts";
 
-export interface ClientOptions extends TlsOptions, Identity {
+export interface ClientOptions extends TlsOptions, Credentials {
   /**
    * The client URLs of the nodes. The client does not discover other nodes. A URL may include a
    * path prefix and credentials, for use behind a proxy. `host:port` means HTTP, or HTTPS if `ca`
@@ -110,7 +110,9 @@ export class QuorateClient {
   /** Connects lazily. Throws TypeError if an endpoint is not a URL, or a certificate is not PEM. */
   constructor(options: ClientOptions) {
     const { timeoutMs = TIMEOUT_DEFAULT_MS } = validateObject("options", options);
-    this.#caller = new Caller({ ...options, timeoutMs });
+    const { token, user, password, ...others } = options;
+    const identity = validateIdentity({ token, user, password });
+    this.#caller = new Caller({ ...others, ...identity, timeoutMs });
     this.leases = new Leases(this.#caller);
     this.cluster = new Cluster(this.#caller);
     this.users = new Users(this.#caller);
@@ -233,7 +235,8 @@ export class QuorateClient {
     options: LockOptions | undefined,
     work: (lock: Lock) => Promise<T> | T,
   ): Promise<T> {
-    if (typeof work !== "function") throw wrongType("the third argument", "a function", work);
+    if (typeof work !== "function")
+      throw wrongType("the argument after the options", "a function", work);
     return withLock(await this.lock(name, options), work);
   }
 

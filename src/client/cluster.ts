@@ -1,5 +1,6 @@
 /** Reads and changes the membership and leadership of a cluster. */
 import { oneOf, optional, optionalList, validateKey, validateObject } from "./arguments.ts";
+import { inLane } from "./call.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 import type { HttpRequest } from "./http-client.ts";
@@ -91,7 +92,7 @@ export class Cluster {
   async status(options: CallOptions = {}): Promise<ClusterStatus> {
     const path = "/v1/cluster";
     const call = { kind: "read", method: "GET", path } as const;
-    const found = parseStatus(await this.#caller.call(call, options));
+    const found = parseStatus(await this.#caller.call(call, inLane("local", options)));
     const leader = found.members.find(({ name }) => name === found.leader);
     const isFromLeader = leader === undefined || leader.matched !== null;
     if (isFromLeader || leader.clientUrl === null) return found;

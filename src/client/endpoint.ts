@@ -1,5 +1,5 @@
 /** Parses the client URL of a node, which may include a proxy's path prefix and credentials. */
-import { optional, validateList, validateString } from "./arguments.ts";
+import { optional, validateKey, validateList, validateString } from "./arguments.ts";
 import { checkedHeaders } from "./headers.ts";
 
 export interface Endpoint {
@@ -19,6 +19,9 @@ export interface Identity {
   readonly password?: string | undefined;
 }
 
+/** An identity as a program passes it. Null means that a credential is not set. */
+export type Credentials = { readonly [Name in keyof Identity]?: string | null | undefined };
+
 /** A host, a port or both. Digits alone are not a host: they were probably meant as a port. */
 const WITHOUT_SCHEME = /^(?=[^/])(\[[\da-fA-F:.]+\]|(?!\d+(?:\/|$))[\w.-]+)?(:\d{1,5})?(?=\/|$)/;
 const CLIENT_PORT = 4001;
@@ -30,8 +33,7 @@ export function withScheme(text: string, scheme: string, defaultPort = CLIENT_PO
   });
 }
 
-/** Null is accepted for a credential that is not set, as a configuration file may have it. */
-export function validateIdentity({ token, user, password }: Identity): Identity {
+export function validateIdentity({ token, user, password }: Credentials): Identity {
   return {
     token: optional(validateString, "token", token ?? undefined),
     user: optional(validateString, "user", user ?? undefined),
@@ -49,7 +51,7 @@ export function parseEndpoints(
   { endpoints, headers }: EndpointOptions,
   { scheme, identity }: { readonly scheme: string; readonly identity: Identity },
 ): Endpoint[] {
-  const parsed = validateList("endpoints", endpoints, validateString).map((url) =>
+  const parsed = validateList("endpoints", endpoints, validateKey).map((url) =>
     parseEndpoint(withScheme(url, scheme), identity),
   );
   if (parsed.length === 0) throw new TypeError("at least one endpoint is required");

@@ -1,6 +1,6 @@
 /** Leases. Keys that are attached to a lease are deleted when it expires. */
 import { scheduler } from "node:timers/promises";
-import { durationToSeconds, validateSignal } from "./arguments.ts";
+import { ttlToSeconds, validateSignal } from "./arguments.ts";
 import { inLane } from "./call.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { now } from "./clock.ts";
@@ -125,7 +125,7 @@ export class Leases {
   /** Grants a new lease, which expires after `ttlMs` unless it is renewed. */
   async grant(ttlMs: number, options: CallOptions = {}): Promise<Lease> {
     const startedAt = now();
-    const json = { ttl: durationToSeconds("ttlMs", ttlMs) };
+    const json = { ttl: ttlToSeconds("ttlMs", ttlMs) };
     const call = { kind: "write", method: "POST", path: "/v1/leases", json } as const;
     const granted = await this.#caller.call<LeaseJson>(call, options);
     return new Lease(this.#caller, { id: granted.id, ttlMs: granted.ttl_ms, startedAt });

@@ -10,7 +10,7 @@ import {
   validateString,
 } from "./arguments.ts";
 import type { Caller, CallOptions } from "./caller.ts";
-import { readQuery, type ReadOptions } from "./single-keys.ts";
+import { readCall, readQuery, type ReadOptions } from "./single-keys.ts";
 import {
   type Entry,
   type EntryJson,
@@ -132,7 +132,10 @@ export async function getMany(
   const path = `/v1/batch/get${buildQueryString(readQuery(options))}`;
   const json = { keys: validateList("keys", keys, validateKey) };
   const call = { kind: "read", method: "POST", path, json } as const;
-  const { items } = await caller.call<{ readonly items: (EntryJson | null)[] }>(call, options);
+  const { items } = await caller.call<{ readonly items: (EntryJson | null)[] }>(
+    call,
+    readCall(options),
+  );
   return items.map(entryOrNull);
 }
 
@@ -148,7 +151,8 @@ function readRange(caller: Caller, options: CountOptions, more: Parameters): Pro
   }
   const since = optionalInteger("since", options.since);
   const query = buildQueryString({ ...read, prefix, start, end, since, ...more });
-  return caller.call<PageJson>({ kind: "read", method: "GET", path: `/v1/kv${query}` }, options);
+  const call = { kind: "read", method: "GET", path: `/v1/kv${query}` } as const;
+  return caller.call<PageJson>(call, readCall(options));
 }
 
 function prefixText(prefix: string | { readonly key: string }): string {

@@ -6,6 +6,7 @@ import { randomUUID } from "node:crypto";
 import {
   durationToSeconds,
   optional,
+  ttlToSeconds,
   validateKey,
   validateOptions,
   validateString,
@@ -40,7 +41,7 @@ export async function acquireLock(
   validateOptions(options, REFUSED_OPTIONS.expiring);
   const { owner, ttlMs = TTL_DEFAULT_MS, waitMs = 0 } = options;
   validateKey("the name of a lock", name);
-  durationToSeconds("ttlMs", ttlMs);
+  ttlToSeconds("ttlMs", ttlMs);
   if (waitMs !== Number.POSITIVE_INFINITY) durationToSeconds("waitMs", waitMs);
   optional(validateString, "owner", owner);
   return new Acquisition(caller, { ...options, name, ttlMs, waitMs }).run();

@@ -24,17 +24,20 @@ const HTTP_TTL: Advice = allTo("ttlMs", ["ttl", "ttl_ms"]);
 const HTTP_LIFE: Advice = { ...HTTP_TTL, keep_ttl: "keepTtl" };
 const HTTP_ENCODING: Advice = { key_encoding: "keyEncoding" };
 
+const USE_TXN = "the compare list of txn";
+const TXN_CONDITIONS = allTo(USE_TXN, ["compare", "createRevision", "create_revision"]);
 const CONDITION_NAMES = ["ifVersion", "ifRevision", ...Object.keys(HTTP_CONDITIONS)];
 const LIFE_NAMES = ["ttlMs", "lease", ...Object.keys(HTTP_TTL)];
-const NO_CONDITIONS = allTo("the compare list of txn", CONDITION_NAMES);
+const NO_CONDITIONS = { ...TXN_CONDITIONS, ...allTo(USE_TXN, CONDITION_NAMES) };
+const NO_RANGE = allTo("deletePrefix, or delete for each key", ["key", "start", "end"]);
 const NO_LIFE = allTo("a put to set an expiry", LIFE_NAMES);
 
 export const REFUSED_OPTIONS = {
   read: refusing({ min_revision: "minRevision", max_stale: "maxStaleMs" }),
-  put: refusing(HTTP_CONDITIONS, HTTP_LIFE),
-  delete: refusing(HTTP_CONDITIONS),
-  deletePrefix: refusing(NO_CONDITIONS),
-  deleteAll: refusing(NO_CONDITIONS, { prefix: "deletePrefix" }),
+  put: refusing(HTTP_CONDITIONS, TXN_CONDITIONS, HTTP_LIFE),
+  delete: refusing(HTTP_CONDITIONS, TXN_CONDITIONS),
+  deletePrefix: refusing(NO_CONDITIONS, NO_RANGE),
+  deleteAll: refusing(NO_CONDITIONS, NO_RANGE, { prefix: "deletePrefix" }),
   increment: refusing(NO_CONDITIONS, NO_LIFE),
   txn: refusing(NO_CONDITIONS),
   /** Locks, elections and tokens. */
@@ -47,6 +50,7 @@ export const REFUSED_OPTIONS = {
 } as const;
 
 export const REFUSED_TXN_FIELDS = {
+  txn: refusing(allTo(USE_TXN, CONDITION_NAMES)),
   comparison: refusing(HTTP_ENCODING, {
     mod_revision: "modRevision",
     create_revision: "createRevision",
@@ -56,7 +60,6 @@ export const REFUSED_TXN_FIELDS = {
   }),
   /** The object around a `put`, a `get` or another operation. */
   operation: refusing(NO_CONDITIONS, allTo("the fields of the put", LIFE_NAMES), {
-    compare: "the compare list of txn",
     delete_prefix: "deletePrefix",
   }),
   put: refusing(NO_CONDITIONS, HTTP_LIFE, HTTP_ENCODING),
@@ -64,7 +67,8 @@ export const REFUSED_TXN_FIELDS = {
   delete: refusing(NO_CONDITIONS, HTTP_ENCODING, { prefix: "deletePrefix" }),
   deletePrefix: refusing(
     NO_CONDITIONS,
-    allTo("delete for a single key", ["key", "keyEncoding", "key_encoding"]),
+    NO_RANGE,
+    allTo("delete for a single key", ["keyEncoding", "key_encoding"]),
   ),
   increment: refusing(NO_CONDITIONS, NO_LIFE, HTTP_ENCODING),
 } as const;

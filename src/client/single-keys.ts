@@ -4,10 +4,12 @@ import {
   oneOf,
   optional,
   optionalInteger,
+  ttlToSeconds,
   validateBoolean,
   validateOptions,
   validateString,
 } from "./arguments.ts";
+import { inLane, type InternalCallOptions } from "./call.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 import { REFUSED_OPTIONS } from "./refused-names.ts";
@@ -116,6 +118,12 @@ export function readQuery(options: ReadOptions) {
   };
 }
 
+/** Puts a stale read into its lane, unless it may wait for a revision. */
+export function readCall(options: ReadOptions): InternalCallOptions {
+  const isLocal = options.consistency === "stale" && options.minRevision === undefined;
+  return isLocal ? inLane("local", options) : options;
+}
+
 export async function getKey(
   caller: Caller,
   key: string,
@@ -124,7 +132,7 @@ export async function getKey(
   const path = `${keyPath("kv", key)}${buildQueryString(readQuery(options))}`;
   try {
     return entryFromJson(
-      await caller.call<EntryJson>({ kind: "read", method: "GET", path }, options),
+      await caller.call<EntryJson>({ kind: "read", method: "GET", path }, readCall(options)),
     );
   } catch (error) {
     if (error instanceof QuorateError && error.code === "KEY_NOT_FOUND") return null;
@@ -249,7 +257,7 @@ export function expiryFieldsOf({ ttlMs, keepTtl, lease }: LifeOptions) {
   optional(validateBoolean, "keepTtl", keepTtl);
   const given = [ttlMs !== undefined, keepTtl === true, lease !== undefined].filter(Boolean);
   if (given.length > 1) throw new TypeError("specify at most one of ttlMs, keepTtl and lease");
-  const ttl = keepTtl === true ? "keep" : optional(durationToSeconds, "ttlMs", ttlMs);
+  const ttl = keepTtl === true ? "keep" : optional(ttlToSeconds, "ttlMs", ttlMs);
   return { ttl, lease: optional(validateLeaseId, "lease", lease) };
 }
 

@@ -151,7 +151,7 @@ const validateRelation = oneOf<Relation>("=", "!=", "<", ">");
 
 export async function runTxn(caller: Caller, txn: Txn, options: CallOptions): Promise<TxnResult> {
   validateOptions(options, REFUSED_OPTIONS.txn);
-  refuseOtherLists(validateObject("a transaction", txn, REFUSED_OPTIONS.txn));
+  refuseOtherParts(validateObject("a transaction", txn, REFUSED_TXN_FIELDS.txn));
   const json = {
     compare: optionalList("compare", txn.compare, compareJson) ?? [],
     success: optionalList("success", txn.success, operationJson) ?? [],
@@ -162,13 +162,13 @@ export async function runTxn(caller: Caller, txn: Txn, options: CallOptions): Pr
   return { succeeded, revision, results: results.map(resultOf) };
 }
 
-/** A list of objects under another name holds comparisons or operations that would be dropped. */
-function refuseOtherLists(txn: Txn): void {
-  for (const [name, list] of Object.entries(txn)) {
-    if (TXN_FIELDS.includes(name) || !Array.isArray(list)) continue;
-    if (list.some((item) => typeof item === "object")) {
-      throw new TypeError(`${name} would be ignored: use compare, success or failure`);
-    }
+/** Comparisons and operations under another name would be dropped. */
+function refuseOtherParts(txn: Txn): void {
+  const isPart = (item: unknown): boolean =>
+    ["key", ...OPERATIONS].some((field) => Object.hasOwn(Object(item) as object, field));
+  for (const [name, value] of Object.entries(txn)) {
+    if (TXN_FIELDS.includes(name) || ![value].flat().some(isPart)) continue;
+    throw new TypeError(`${name} would be ignored: use compare, success or failure`);
   }
 }
 
@@ -212,7 +212,11 @@ function operationJson(name: string, operation: Operation): object {
 function validateFields(name: string, fields: object, refused: RefusedNames): void {
   validateObject(name, fields);
   const isEntry = "createRevision" in fields && "modRevision" in fields;
-  const metadata = isEntry && { version: undefined, modRevision: undefined };
+  const metadata = isEntry && {
+    version: undefined,
+    createRevision: undefined,
+    modRevision: undefined,
+  };
   validateObject(name, { ...fields, ...metadata }, refused);
 }
 

@@ -16,6 +16,8 @@ import { respond, serve } from "./scripted-node.ts";
 const GRANTED = { id: 7, ttl_ms: 3_600_000, token: 9, key: "k" };
 const REFUSED = { code: "LEASE_NOT_FOUND", error: "refused by the test", outcome: "not_applied" };
 
+const TTL_MESSAGE = "ttlMs must be a number of milliseconds of at least 100, not 5";
+
 let objects;
 let client: QuorateClient;
 let url: string;
@@ -130,6 +132,9 @@ test.each([
   ["client.put", ["k", 42], "a value must be a string or a Uint8Array, not a number"],
   ["client.put", ["k", "\ud800"], "a value must not contain unpaired surrogates"],
   ["client.putJson", ["k", undefined], "a value of type undefined is not valid JSON"],
+  ["client.put", ["k", "v", { ttlMs: 5 }], TTL_MESSAGE],
+  ["client.leases.grant", [5], TTL_MESSAGE],
+  ["client.lock", ["l", { ttlMs: 5 }], TTL_MESSAGE],
   ["client.deletePrefix", [null], "prefix must be a string, not null"],
   ["client.users.enable", [123_456], "password must be a string, not a number"],
 ])("%s with %j names the fault", async (method, args, message) => {
@@ -148,6 +153,19 @@ test("values, lists, dates and options from another realm are accepted", async (
   ]);
 });
 
+test.each([new AbortController(), new Request("http://127.0.0.1/")])(
+  "an object with a signal can serve as the options: %o",
+  async (options) => {
+    await errorOf("client.get", ["k", options]);
+    expect(sent).toHaveLength(1);
+  },
+);
+
+test.each([new AbortController().signal, new Date(0), new Map(), new Uint8Array()])(
+  "a value that has no options is refused in their place: %o",
+  async (options) => expect(isRefusal(await errorOf("client.get", ["k", options]))).toBe(true),
+);
+
 describe("an option that would drop a condition or an expiry", () => {
   test.each([
     ["client.put", ["k", "v", { version: 1 }], "ifVersion"],
@@ -160,6 +178,13 @@ describe("an option that would drop a condition or an expiry", () => {
     ["client.delete", ["k", { version: 1 }], "ifVersion"],
     ["client.deletePrefix", ["a/", { ifRevision: 1 }], "txn"],
     ["client.deleteAll", [{ prefix: "a/" }], "deletePrefix"],
+    ["client.deleteAll", [{ start: "a", end: "b" }], "deletePrefix"],
+    ["client.deleteAll", [{ key: "k" }], "delete"],
+    ["client.deletePrefix", ["a/", { end: "a/m" }], "delete"],
+    ["client.put", ["k", "v", { compare: [{ key: "k", version: 1 }] }], "txn"],
+    ["client.delete", ["k", { compare: [{ key: "k", version: 1 }] }], "txn"],
+    ["client.put", ["k", "v", { createRevision: 0 }], "txn"],
+    ["client.txn", [{}, { compare: [{ key: "k", version: 1 }] }], "compare"],
     ["client.increment", ["k", 1, { ifVersion: 1 }], "txn"],
     ["client.increment", ["k", 1, { ttlMs: 500 }], "put"],
     ["client.get", ["k", { min_revision: 3 }], "minRevision"],
@@ -217,6 +242,9 @@ describe("a transaction", () => {
     { compare: [{ key: "k", prefix: "a/", exists: false }] },
     { compare: [{ key: "k", op: ">=", version: 1 }] },
     { compares: [{ key: "k", version: 1 }], success: [{ put }] },
+    { if: { key: "k", version: 1 }, success: [{ put }] },
+    { operations: [{ put }] },
+    { success: [{ put: { ...put, createRevision: 0 } }] },
     { success: [{ put, compare: [{ key: "k", version: 1 }] }] },
     { success: [{ put, ttlMs: 500 }] },
     { success: [{ put, delete_prefix: { prefix: "a/" } }] },
@@ -239,7 +267,7 @@ describe("a transaction", () => {
   test("takes an entry as an operation, and ignores labels and undefined fields", async () => {
     const entry = { ...put, keyEncoding: "utf8", version: 1, createRevision: 2, modRevision: 2 };
     const txn = {
-      labels: ["a"],
+      labels: ["a", null, { team: "b" }],
       compare: [{ key: "k", value: undefined, version: 1, label: "b" }],
       success: [{ put: entry, get: undefined, label: "c" }, { delete: entry }],
     };

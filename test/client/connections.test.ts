@@ -16,6 +16,7 @@ const BODY = {
   key: "k",
   items: [],
   prefixes: [],
+  members: [],
   cursor: null,
   revision: 1,
 };
@@ -201,12 +202,48 @@ describe.each(
   });
 });
 
-test("a renewal is repeated even if hanging renewals occupy all their connections", async () => {
-  const node = await nodeThatHolds(/^PUT/);
+test("renewals and releases that have waited for a while get further connections", async () => {
+  const node = await nodeThatHolds(/^(PUT|DELETE)/);
   const client = clientOf({ endpoints: [node.url], ...PATIENT, maxConnections: 1 });
-  const lease = await client.leases.find(7);
-  const renewed = lease.renew({ hedgeMs: 20 });
-  await node.holds(2);
-  respond(node.held[1], BODY);
-  expect(await renewed).toMatchObject({ id: 7 });
+  const [lease, lock] = [await client.leases.find(7), await client.lock("l", LASTING)];
+  void many(1, () => lease.revoke());
+  await node.holds(1);
+  const calls = [lease.renew({ timeoutMs: 8_000 }), lock.release({ timeoutMs: 8_000 })];
+  await Promise.race([node.holds(3), ...calls]);
+  for (const response of node.held) respond(response, BODY);
+  await Promise.all(calls);
+});
+
+test("slow calls are repeated although they occupy all connections", async () => {
+  const held: ServerResponse[] = [];
+  const url = await serve((response) =>
+    held.length < LIMIT ? held.push(response) : respond(response, BODY),
+  );
+  const client = clientOf({ endpoints: [url], ...PATIENT, timeoutMs: 60_000 });
+  const calls = Array.from({ length: 3 * LIMIT }, () => client.get("k", { hedgeMs: 20 }));
+  expect(await Promise.all(calls)).toHaveLength(3 * LIMIT);
+});
+
+test("the repeats of slow calls are limited too", async () => {
+  const node = await nodeThatHolds(/./);
+  const client = clientOf({ endpoints: [node.url], ...PATIENT });
+  void many(3 * LIMIT, () => client.get("k", { hedgeMs: 1 }));
+  await node.holds(2 * LIMIT);
+  await expect(client.get("k", { timeoutMs: 200 })).rejects.toMatchObject({ code: "NO_ANSWER" });
+  expect(node.held).toHaveLength(2 * LIMIT);
+});
+
+test.each(
+  Object.entries({
+    get: (client, options) => client.get("k", options),
+    getMany: (client, options) => client.getMany(["k"], options),
+    list: (client, options) => client.list(options),
+    "cluster.status": (client, options) => client.cluster.status(options),
+  }),
+)("%s needs no quorum, and does not wait behind calls that need one", async (_, read) => {
+  const node = await nodeThatHolds(/busy/);
+  const client = clientOf({ endpoints: [node.url], ...PATIENT });
+  void many(3 * LIMIT, () => client.put("busy", "v"));
+  await node.holds(LIMIT);
+  await expect(read(client, { consistency: "stale", timeoutMs: 10_000 })).resolves.toBeDefined();
 });

@@ -46,6 +46,8 @@ interface Worker {
   readonly name: string;
   hasAcquired(): boolean;
   finish(): void;
+  /** Only the command has this. */
+  interrupt?(): void;
   /** `done`, `done with a warning`, or the code of the error. */
   readonly result: Promise<string>;
 }
@@ -85,7 +87,7 @@ const WORKERS: Record<string, (setup: Setup) => Worker> = {
     const [started, finished] = ["started", "finished"].map((end) =>
       join(cluster.folder, `${name}.${end}`),
     );
-    const script = `touch "${started}"; until [ -e "${finished}" ]; do sleep 0.1; done`;
+    const script = `trap "" INT; touch "${started}"; until [ -e "${finished}" ]; do sleep 0.1; done`;
     const flags = ["--wait", "forever", "--ttl", `${ttlMs}ms`, "--timeout", `${timeoutMs}ms`];
     const running = new CliProcess(["lock", name, ...flags, "--", "sh", "-c", script], {
       env: { QUORATE_ENDPOINTS: client.endpoints.join(",") },
@@ -99,6 +101,7 @@ const WORKERS: Record<string, (setup: Setup) => Worker> = {
       name,
       hasAcquired: () => existsSync(started),
       finish: () => writeFileSync(finished, ""),
+      interrupt: () => running.signal("SIGINT"),
       result,
     };
   },
@@ -189,6 +192,17 @@ test("at the release: if it fails, the work's result stands, and resign rejects"
     "done with a warning",
   ]);
 });
+
+test("at the release: Ctrl-C ends the retries of the command", async () => {
+  const [worker] = startAll("interrupted", { timeoutMs: 300_000 }, ["command"]);
+  await allAcquire([worker]);
+  await node.kill();
+  worker.finish();
+  await sleep(500);
+  const repeating = setInterval(() => worker.interrupt(), 3_000);
+  onTestFinished(() => clearInterval(repeating));
+  expect(await worker.result).toBe("done with a warning");
+}, 60_000);
 
 test("at the release: more releases than the retry budget allows are all retried", async () => {
   const client = clientOf({ endpoints: [node.url], timeoutMs: 300_000 });

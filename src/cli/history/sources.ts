@@ -35,7 +35,10 @@ export async function clusterHistory(
   const { revision: last, oldest_revision: oldest } = await historyAt(caller, to);
   const wanted = since && (await historyAt(caller, since).catch(nullIfCompacted));
   const start = startAfter(wanted === null ? null : wanted?.revision, oldest);
-  const gateway = createGatewayClient(access);
+  // Start at the node that has just responded.
+  const [all, first] = [access.endpoints, caller.currentIndex];
+  const endpoints = [...all.slice(first), ...all.slice(0, first)];
+  const gateway = createGatewayClient({ ...access, endpoints });
   const renewals = new RenewalFinder({
     watch: (create, signal) => gateway.watch(create, signal),
     timeoutMs: access.timeoutMs,
