@@ -7,7 +7,7 @@ import { stripOwnerSuffix } from "../../client/locks.ts";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { UNIT_MS } from "../../lib/parse.ts";
 import { runProgram, splitAtDashes } from "../child/run-program.ts";
-import { CommandError, EXIT, interruptible } from "../exit.ts";
+import { CommandError, EXIT, Interrupted, interruptible } from "../exit.ts";
 import { durationParser, readName, readTtl, formatExactDuration } from "../argument-parsers.ts";
 import {
   type CommonOptions,
@@ -27,6 +27,8 @@ interface LockFlags extends CommonOptions {
 
 const TTL_DEFAULT_MS = 10_000;
 const WAIT_DEFAULT_MS = 60_000;
+/** How long a release continues after a signal. A healthy cluster completes it in that time. */
+const RELEASE_GRACE_MS = 2_000;
 /** The limit of the client library, which appends a unique ID. */
 const OWNER_CHARS_MAX = 200;
 const readDuration = durationParser({ minMs: 0, maxMs: Number.POSITIVE_INFINITY });
@@ -151,10 +153,16 @@ export async function lockAndRun(
 
 /** Releases the lock. A failure is only a warning, because the lock then expires by its TTL. */
 async function release(lock: Lock, { warn }: Pick<Session, "warn">): Promise<void> {
+  const stop = new AbortController();
   try {
-    await lock.release();
+    await interruptible((signal) => {
+      signal.addEventListener("abort", () => {
+        setTimeout(() => stop.abort(signal.reason), RELEASE_GRACE_MS).unref();
+      });
+      return lock.release({ signal: stop.signal });
+    });
   } catch (error) {
-    if (!(error instanceof QuorateError)) throw error;
+    if (!(error instanceof QuorateError || error instanceof Interrupted)) throw error;
     warn(`the lock could not be released, and expires after its --ttl: ${error.message}`);
   }
 }
