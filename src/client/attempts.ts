@@ -68,6 +68,11 @@ export function waitOf(pending: PendingCall): Wait {
   return { until, signal, isRetry: failures.length > 0 };
 }
 
+/** Whether the attempt starts without a free connection. A suspend may have ended the call. */
+export function mayExceedLimit({ lane, endsAt }: PendingCall): boolean {
+  return lane === "upkeep" && recentNow() < endsAt;
+}
+
 /** The timeout of the next attempt, and how long it runs alone. */
 export function attemptTimes(pending: PendingCall): { timeoutMs: number; hedgeMs: number } {
   const { kind, waitMs = 0 } = pending.call;

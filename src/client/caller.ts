@@ -13,6 +13,7 @@ import {
   laneOf,
   latestRetryOf,
   latestStartOf,
+  mayExceedLimit,
   type PendingCall,
   waitOf,
   WRITE_RETRY_MAX_MS,
@@ -157,7 +158,7 @@ export class Caller {
     for (;;) {
       const queue = this.#queueOf(laneOf(pending));
       const slot = queue === null ? null : (queue.take() ?? (await queue.wait(waitOf(pending))));
-      if (queue !== null && slot === null && pending.lane !== "upkeep") {
+      if (queue !== null && slot === null && !mayExceedLimit(pending)) {
         failures.push(queueTimeoutError(this.#maxConnections));
         break;
       }

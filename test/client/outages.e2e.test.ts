@@ -87,7 +87,8 @@ const WORKERS: Record<string, (setup: Setup) => Worker> = {
     const [started, finished] = ["started", "finished"].map((end) =>
       join(cluster.folder, `${name}.${end}`),
     );
-    const script = `trap "" INT; touch "${started}"; until [ -e "${finished}" ]; do sleep 0.1; done`;
+    const work = `touch "${started}"; until [ -e "${finished}" ]; do sleep 0.1; done`;
+    const script = `trap "" INT; ${work}`;
     const flags = ["--wait", "forever", "--ttl", `${ttlMs}ms`, "--timeout", `${timeoutMs}ms`];
     const running = new CliProcess(["lock", name, ...flags, "--", "sh", "-c", script], {
       env: { QUORATE_ENDPOINTS: client.endpoints.join(",") },

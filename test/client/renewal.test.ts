@@ -172,3 +172,20 @@ test("a write is not retried after a suspend that outlasts its idempotency key",
   expect(await failed).toMatchObject({ outcome: "unknown" });
   expect(request).toHaveBeenCalledTimes(1);
 });
+
+test.each(["ordinary", "upkeep"])(
+  "a waiting write of the lane %s is not sent after a suspend that outlasts its timeout",
+  async (connectionLane) => {
+    const request = vi.spyOn(HttpClient.prototype, "request");
+    request.mockReset().mockReturnValue(new Promise(() => {}));
+    const endpoints = ["http://127.0.0.1:1"];
+    const caller = new Caller({ endpoints, timeoutMs: 5_000, maxConnections: 1 });
+    void caller.call({ kind: "once", method: "PUT", path: "/" }, { connectionLane });
+    const waiting = caller.call({ kind: "write", method: "PUT", path: "/" }, { connectionLane });
+    const failed = waiting.catch((error) => error);
+    suspend(HOUR_MS);
+    await pass(5_000);
+    expect(request).toHaveBeenCalledTimes(1);
+    expect(await failed).toMatchObject({ outcome: "not_applied" });
+  },
+);

@@ -190,7 +190,7 @@ browserTest("the list of keys shows the renewal of a lease, which changes no key
   await until(
     "the renewal is shown",
     async () => {
-      await api("PUT", `/v1/leases/${id}`);
+      await api("PUT", `/v1/leases/${String(id)}`);
       return (await secondsLeft()) > 44;
     },
     60_000,
