@@ -41,9 +41,9 @@ export function closedError(outcome: Outcome): QuorateError {
   return new QuorateError("the client is closed", { code: "CLOSED", outcome, retryable: false });
 }
 
-export function queueTimeoutError(limit: number): QuorateError {
+export function queueTimeoutError(): QuorateError {
   const facts = { code: "NO_ANSWER", outcome: "not_applied", retryable: true } as const;
   const advice = "if the cluster is healthy, raise timeoutMs or maxConnections";
-  const text = `the request timed out while it waited for one of ${limit} connections`;
+  const text = "the request timed out while it waited for a free connection";
   return new QuorateError(`${text}: ${advice}`, facts);
 }

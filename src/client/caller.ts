@@ -37,11 +37,14 @@ export interface CallerOptions extends TlsOptions, Identity {
   readonly headers?: Readonly<Record<string, string>> | undefined;
   /** The timeout of a request, including all retries. */
   readonly timeoutMs: number;
-  /** The limit on the connections of each lane to each node. */
+  /** The limit on the connections of the ordinary lane to each node. */
   readonly maxConnections?: number | undefined;
 }
 
-const MAX_CONNECTIONS_DEFAULT = 64;
+/** With fewer, a burst of writes is slower than without a limit. */
+const MAX_CONNECTIONS_DEFAULT = 100;
+/** The size of each further lane as a fraction of the ordinary one. */
+const SIDE_LANE_SHARE = 1 / 2;
 /** The longest timeout that a node accepts. */
 const SERVER_TIMEOUT_MAX_MS = 60_000;
 /** The longest backoff of a release as a fraction of its timeout, so it tries until the end. */
@@ -159,7 +162,7 @@ export class Caller {
       const queue = this.#queueOf(laneOf(pending));
       const slot = queue === null ? null : (queue.take() ?? (await queue.wait(waitOf(pending))));
       if (queue !== null && slot === null && !mayExceedLimit(pending)) {
-        failures.push(queueTimeoutError(this.#maxConnections));
+        failures.push(queueTimeoutError());
         break;
       }
       const turn = slot ?? this.#turn;
@@ -182,8 +185,8 @@ export class Caller {
 
   #queueOf(lane: Lane): ConnectionQueue | null {
     if (lane === "unlimited") return null;
-    const queue =
-      this.#lanes.get(lane) ?? new ConnectionQueue(this.#maxConnections, () => this.#turn);
+    const limit = Math.ceil(this.#maxConnections * (lane === "ordinary" ? 1 : SIDE_LANE_SHARE));
+    const queue = this.#lanes.get(lane) ?? new ConnectionQueue(limit, () => this.#turn);
     this.#lanes.set(lane, queue);
     return queue;
   }
@@ -228,8 +231,7 @@ export class Caller {
     const node =
       queue.take() ?? (await queue.wait({ until, signal: waiting.signal, isRetry: false }));
     waiting.unlink();
-    if (node === null)
-      throw signal?.aborted ? signal.reason : queueTimeoutError(this.#maxConnections);
+    if (node === null) throw signal?.aborted ? signal.reason : queueTimeoutError();
     const send = (combined: AbortSignal) => this.#http.request(endpoint, request, combined);
     const response = this.#withTimeout(
       Math.max(1, endsAt - recentNow()),

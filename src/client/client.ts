@@ -63,7 +63,7 @@ export interface ClientOptions extends TlsOptions, Credentials {
   /** The timeout of each request, including retries. Default: 5 seconds. Maximum: 5 minutes. */
   readonly timeoutMs?: number | undefined;
   /**
-   * How many connections to each node the calls share. Further calls wait. Default: 64. Locks,
+   * How many connections to each node the calls share. Further calls wait. Default: 100. Locks,
    * renewals and watches have their own connections.
    */
   readonly maxConnections?: number | undefined;

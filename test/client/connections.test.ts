@@ -6,6 +6,8 @@ import { clientOf, deadUrls } from "./fixtures.ts";
 import { respond, serve } from "./scripted-node.ts";
 
 const LIMIT = 4;
+/** The limit of each other lane. */
+const SIDE_LIMIT = LIMIT / 2;
 const PATIENT = { maxConnections: LIMIT, timeoutMs: 300_000 };
 const LASTING = { ttlMs: 3_600_000 };
 /** A response that suits every call of these tests. */
@@ -50,20 +52,19 @@ test.each(
     renewals: (_, lease) => lease.renew(),
     "locks without a wait": (client) => client.withLock("l", LASTING, () => {}),
   }),
-)("300 parallel %s succeed on few connections", async (name, call) => {
+)("300 parallel %s succeed on few connections", async (_name, call) => {
   const node = await nodeThatHolds(/^$/);
   const client = clientOf({ endpoints: [node.url], ...PATIENT });
   const lease = await client.leases.find(7);
   await Promise.all(Array.from({ length: 300 }, () => call(client, lease)));
-  // The release of a lock does not share the connections of its acquisition.
-  expect(node.sockets.size).toBeLessThanOrEqual(name.startsWith("locks") ? 2 * LIMIT : LIMIT);
+  expect(node.sockets.size).toBeLessThanOrEqual(LIMIT);
 });
 
-test("the default is 64 connections to a node", async () => {
+test("the default is 100 connections to a node", async () => {
   const node = await nodeThatHolds(/^$/);
   const client = clientOf({ endpoints: [node.url], timeoutMs: PATIENT.timeoutMs });
   await Promise.all(Array.from({ length: 300 }, () => client.get("k")));
-  expect(node.sockets.size).toBeLessThanOrEqual(64);
+  expect(node.sockets.size).toBeLessThanOrEqual(100);
 });
 
 test("waiting calls are sent in order", async () => {
@@ -196,7 +197,7 @@ describe.each(
   test("does not block other calls", async () => {
     const context = await holder(pattern);
     void many(3 * LIMIT, () => start(context));
-    await context.node.holds(LIMIT);
+    await context.node.holds(SIDE_LIMIT);
     await expect(context.client.put("k", "v")).resolves.toBeDefined();
     await end(context);
   });
@@ -228,9 +229,9 @@ test("the repeats of slow calls are limited too", async () => {
   const node = await nodeThatHolds(/./);
   const client = clientOf({ endpoints: [node.url], ...PATIENT });
   void many(3 * LIMIT, () => client.get("k", { hedgeMs: 1 }));
-  await node.holds(2 * LIMIT);
+  await node.holds(LIMIT + SIDE_LIMIT);
   await expect(client.get("k", { timeoutMs: 200 })).rejects.toMatchObject({ code: "NO_ANSWER" });
-  expect(node.held).toHaveLength(2 * LIMIT);
+  expect(node.held).toHaveLength(LIMIT + SIDE_LIMIT);
 });
 
 test.each(
