@@ -66,6 +66,7 @@ export class Election {
     validateOptions(options);
     const lock = await acquireLock(this.#caller, this.name, {
       ...options,
+      signal: options.signal, // A spread omits a getter, such as that of an AbortController.
       owner: validateString("the candidate", candidate),
       waitMs: Number.POSITIVE_INFINITY,
     });

@@ -93,7 +93,8 @@ export async function* listAll(
   options: ListAllOptions,
 ): AsyncGenerator<Entry, void, void> {
   validateOptions(options);
-  yield* itemsOf((cursor) => listPage(caller, { ...options, limit: PAGE_MAX, cursor }));
+  const { signal } = options; // A spread omits a getter, such as that of an AbortController.
+  yield* itemsOf((cursor) => listPage(caller, { ...options, signal, limit: PAGE_MAX, cursor }));
 }
 
 /** Iterates over a paginated route, such as leases or locks. Pages are fetched on demand. */

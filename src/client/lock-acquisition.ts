@@ -39,12 +39,12 @@ export async function acquireLock(
   options: LockOptions,
 ): Promise<Lock> {
   validateOptions(options, REFUSED_OPTIONS.expiring);
-  const { owner, ttlMs = TTL_DEFAULT_MS, waitMs = 0 } = options;
+  const { owner, ttlMs = TTL_DEFAULT_MS, waitMs = 0, signal } = options;
   validateKey("the name of a lock", name);
   ttlToSeconds("ttlMs", ttlMs);
   if (waitMs !== Number.POSITIVE_INFINITY) durationToSeconds("waitMs", waitMs);
   optional(validateString, "owner", owner);
-  return new Acquisition(caller, { ...options, name, ttlMs, waitMs }).run();
+  return new Acquisition(caller, { name, owner, ttlMs, waitMs, signal }).run();
 }
 
 interface LockRequest extends LockOptions {

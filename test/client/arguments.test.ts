@@ -161,6 +161,18 @@ test.each([new AbortController(), new Request("http://127.0.0.1/")])(
   },
 );
 
+test.each([
+  ["client.get", ["k"]],
+  ["client.increment", ["k", 1]],
+  ["client.listAll", []],
+  ["client.lock", ["l"]],
+  ["election.campaign", ["me"]],
+])("%s heeds a signal that its options inherit", async (method, args) => {
+  const options = new AbortController();
+  options.abort("enough");
+  expect(await errorOf(method, [...args, options])).toBe("enough");
+});
+
 test.each([new AbortController().signal, new Date(0), new Map(), new Uint8Array()])(
   "a value that has no options is refused in their place: %o",
   async (options) => expect(isRefusal(await errorOf("client.get", ["k", options]))).toBe(true),
