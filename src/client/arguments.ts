@@ -7,7 +7,8 @@
 export type RefusedNames = ReadonlyMap<string, string>;
 
 const TIMEOUT_MAX_MS = 300_000;
-const TTL_MIN_MS = 100;
+/** The shortest time to live that the servers accept. */
+export const TTL_MIN_MS = 100;
 /** Objects that a caller may pass in place of options by mistake. So are all iterables. */
 const VALUE_CLASSES: ReadonlySet<string> = new Set(["AbortSignal", "Date", "Promise", "URL"]);
 

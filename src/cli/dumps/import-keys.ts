@@ -5,7 +5,7 @@ import { bufferOf } from "../../lib/buffer.nodejs.ts";
 import type { DumpEntry, DumpKey } from "./dump-entry.ts";
 import { EXIT } from "../exit.ts";
 import { Progress } from "../progress.ts";
-import { TTL_MIN_MS } from "../argument-parsers.ts";
+import { TTL_MIN_MS } from "../../client/arguments.ts";
 import type { Session } from "../session.ts";
 import { pluralize } from "../units.ts";
 
