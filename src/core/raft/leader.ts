@@ -8,9 +8,9 @@ import { assert, must } from "../../lib/assert.ts";
 import { commitFor, sendCommit } from "./commit-notification.ts";
 import { noteCongestedFollower } from "./congestion.ts";
 import type { Core } from "./core.ts";
-import { type Entry, ENTRY_HEADER_BYTES, encodeRecoveryRequest } from "./entry.ts";
-import { memberOf, membersOf } from "./membership.ts";
-import type { MessageOf, ProposalRefusal, SnapshotTransfer } from "./message.ts";
+import { type Entry, encodeRecoveryRequest } from "./entry.ts";
+import { membersOf } from "./membership.ts";
+import type { MessageOf, SnapshotTransfer } from "./message.ts";
 import { Progress } from "./progress.ts";
 import { quorumReached } from "./quorum.ts";
 import { hasCommittedInTerm, advanceReconfiguration } from "./reconfigure.ts";
@@ -18,11 +18,9 @@ import type { Leader } from "./role.ts";
 import { noteElected, resignFromSlowLink, transferFromSlowDisk } from "./slow-leader.ts";
 import { onTransferTick, stepDown, advanceTransfer } from "./transfer.ts";
 import type { Millis } from "../../lib/clock.ts";
-import { asIndex, type Index, type NodeId, type Position } from "./types.ts";
+import { asIndex, type Index, type NodeId } from "./types.ts";
 
 const NO_DATA = new Uint8Array(0);
-/** How much a new leader may append to a full log: many deletes plus one large write. */
-const SPARE_BYTES_MAX = 2 * 1024 * 1024;
 /**
  * The limit on the entries in a probe. A probe may be rejected, and is repeated in each heartbeat
  * interval, so larger ones would fill a narrow link with copies.
@@ -56,42 +54,6 @@ export function becomeLeader(core: Core): void {
   // Entries of earlier terms are committed only together with one of this term (§5.4.2), and reads
   // have to wait for that (§6.4 of the thesis). So a leader appends an entry at once.
   core.appendNew("noop", NO_DATA);
-}
-
-/** Appends all commands or none. Returns the position of the first one. */
-export function propose(core: Core, data: readonly Uint8Array[]): Position | ProposalRefusal {
-  // The log must not grow during a leadership transfer, so that the target can catch up.
-  if (core.role.kind !== "leader" || core.role.transfer !== null) return "not_leader";
-  // A leader that is being removed never learns whether entries after its removal are committed.
-  if (memberOf(core.configuration, core.id) === undefined) return "not_leader";
-  core.role.proposedAt = core.now;
-  if (isBusy(core, core.role, data)) return "busy";
-  const first: Position = { index: asIndex(core.log.lastIndex + 1), term: core.term };
-  for (const item of data) {
-    core.appendNew("command", item);
-    core.role.proposedBytes += ENTRY_HEADER_BYTES + item.length;
-  }
-  return first;
-}
-
-/**
- * Followers accept entries beyond the limit, so a new leader's log can exceed it. If its disk has
- * no space for a snapshot, only deletes can free space, and deletes are entries too. So a new
- * leader gets a small allowance beyond the limit.
- */
-function isLogFull(core: Core, leader: Leader, bytes: number): boolean {
-  const { log, logBytesMax } = core;
-  // No snapshot has to start before the log is half full, so a large entry could wait forever.
-  if (!core.isLogHalfFull || log.bytes + bytes <= logBytesMax) return false;
-  return leader.proposedBytes + bytes > Math.min(SPARE_BYTES_MAX, logBytesMax / 4);
-}
-
-function isBusy(core: Core, leader: Leader, data: readonly Uint8Array[]): boolean {
-  const { log, options } = core;
-  const bytes = data.reduce((sum, item) => sum + ENTRY_HEADER_BYTES + item.length, 0);
-  if (isLogFull(core, leader, bytes)) return true;
-  if (log.unappliedBytes + bytes > options.unappliedBytesMax) return true;
-  return log.lastIndex - log.applied + data.length > options.unappliedEntriesMax;
 }
 
 /** Checks the leader's deadlines. `stalledMs` is how long the process was just paused. */

@@ -34,9 +34,9 @@ import {
   onRecoveryRequest,
   onSnapshotSent,
   onUnreachable,
-  propose,
   lastQuorumContact,
 } from "./leader.ts";
+import { propose } from "./proposals.ts";
 import type { Input, Message, Ready, ProposalRefusal, SnapshotSaved } from "./message.ts";
 import type { RaftOptions, SavedState } from "./options.ts";
 import { changeMembers, type ChangeRefusal, type ChangeAccepted } from "./reconfigure.ts";

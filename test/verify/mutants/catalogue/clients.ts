@@ -53,7 +53,7 @@ export const clients: readonly Mutation[] = [
     breaks: "A write that a leader refuses as overloaded still enters the log.",
     edits: [
       {
-        file: "src/core/raft/leader.ts",
+        file: "src/core/raft/proposals.ts",
         from: 'data)) return "busy";',
         to: 'data)) return data.map((item) => core.appendNew("command", item)) && "busy";',
       },
@@ -95,7 +95,7 @@ export const clients: readonly Mutation[] = [
     breaks: "A proposal that was refused as too large a backlog still enters the log.",
     edits: [
       {
-        file: "src/core/raft/leader.ts",
+        file: "src/core/raft/proposals.ts",
         from: 'if (isBusy(core, core.role, data)) return "busy";\n',
         to: `if (isBusy(core, core.role, data)) {
     for (const item of data) core.appendNew("command", item);

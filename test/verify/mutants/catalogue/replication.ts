@@ -4,6 +4,7 @@ import type { Mutation } from "../mutation.ts";
 const core = "src/core/raft/core.ts";
 const follower = "src/core/raft/follower.ts";
 const leader = "src/core/raft/leader.ts";
+const proposals = "src/core/raft/proposals.ts";
 const log = "src/core/raft/log.ts";
 const node = "src/core/driver/node.ts";
 const progress = "src/core/raft/progress.ts";
@@ -204,7 +205,7 @@ export const replication: readonly Mutation[] = [
     breaks: "A follower appends proposals to its log.",
     edits: [
       {
-        file: leader,
+        file: proposals,
         from: 'core.role.kind !== "leader" || core.role.transfer !== null) return "not_leader";',
         to: 'core.leader === null) return "not_leader";',
       },
@@ -215,7 +216,7 @@ export const replication: readonly Mutation[] = [
     breaks: "A leader without a quorum accepts proposals without limit.",
     edits: [
       {
-        file: leader,
+        file: proposals,
         from: 'if (isBusy(core, core.role, data)) return "busy";',
         to: "void isBusy;",
       },

@@ -481,7 +481,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     id: "W4-full-log-takes-no-delete",
     breaks: "A new leader with a full log refuses the deletes that make room for a snapshot.",
     edits: [
-      { file: "src/core/raft/leader.ts", from: "Math.min(SPARE_BYTES_MAX,", to: "Math.min(0," },
+      { file: "src/core/raft/proposals.ts", from: "Math.min(SPARE_BYTES_MAX,", to: "Math.min(0," },
     ],
   },
 ];
