@@ -26,7 +26,7 @@ import type { Runtime } from "../lib/clock.ts";
 import { nodeClock } from "../lib/clock.nodejs.ts";
 import { isClientUrl } from "../lib/url.nodejs.ts";
 import { Prng } from "../lib/random.ts";
-import type { CurrentConfiguration } from "../core/driver/node.ts";
+import type { CurrentConfiguration } from "../core/driver/node-deps.ts";
 import { openOrRepair, type RepairResult, type RepairOptions } from "../core/driver/repair.ts";
 import type { SnapshotEvent } from "../core/driver/snapshots.ts";
 import { collectGarbage } from "./process/garbage-collection.ts";
@@ -95,6 +95,7 @@ export async function openNode(
       ...raftOptions(config, self.bootstrap, limits),
       hasWaiters,
       isCongested: (peer) => transport.isCongested(peer),
+      probeBacklog: (peer) => transport.probeBacklog(peer),
       pauseMs: followCpuLimit(jobs),
     },
     random,

@@ -51,6 +51,10 @@ export function peerHandlers(parts: NodeComponents, target: PeerTarget): PeerHan
       return target.isRunning() ? acceptRead(node, from, request) : refused();
     },
 
+    async renew(_sender, renewals) {
+      return target.isRunning() ? service.renewalRelay.accept(renewals) : renewals.map(() => null);
+    },
+
     commitIndex: () => node.status().committed,
 
     hello: (sender) => helloReply(parts, target, sender),

@@ -2,7 +2,7 @@
 import { throttled } from "./process/throttle.ts";
 import type { SnapshotEvent } from "../core/driver/snapshots.ts";
 import { unreachable } from "../lib/assert.ts";
-import type { CurrentConfiguration } from "../core/driver/node.ts";
+import type { CurrentConfiguration } from "../core/driver/node-deps.ts";
 import type { SlowLeaderEvent } from "../core/raft/slow-leader-state.ts";
 import type { RaftStatus } from "../core/raft/status.ts";
 import type { Log } from "./process/log.ts";

@@ -26,8 +26,9 @@ import { startCompaction, whenPurged } from "./compaction.ts";
 import { ConsistencyCheck } from "./cluster/consistency-check.ts";
 import { ReadBarrier, type ReadBarrierDeps } from "./cluster/read-barrier.ts";
 import { ReadProbe } from "./cluster/read-probe.ts";
+import { RenewalRelay, type RenewalRelayDeps } from "./cluster/renewal-relay.ts";
 import { SharedRead } from "./cluster/shared-read.ts";
-import { forwardCalls, readIndexCalls } from "./cluster/leader-calls.ts";
+import { readIndexCalls } from "./cluster/leader-calls.ts";
 import { LagMonitor, type LagMonitorDeps } from "./cluster/lag-monitor.ts";
 import { LeaderLoss } from "./cluster/leader-loss.ts";
 import type { Leadership, LeaderWatch } from "./cluster/leader-watch.ts";
@@ -48,6 +49,7 @@ import { RequestRateLimit } from "./request-rate-limit.ts";
 import { Space } from "./space.ts";
 import { Top } from "./top.ts";
 import { Traffic } from "./cluster/traffic.ts";
+import { WriteLane, type WriteLaneDeps } from "./write-lane.ts";
 import { Writer, type WriterDeps } from "./writes.ts";
 import type { Txn } from "../core/kv/commands/operation.ts";
 import { isReadOnly } from "../core/kv/commands/txn.ts";
@@ -62,12 +64,14 @@ export type ServedNode = BackupDeps["node"] &
   ReadBarrierDeps["node"] &
   MembersDeps["node"] &
   WriterDeps["node"] &
-  Pick<RaftNode<KvResult>, "clusterTime" | "forwardedReads">;
+  Pick<RaftNode<KvResult>, "clusterTime" | "forwardedReads"> &
+  Pick<WriteLaneDeps, "backlog">;
 
 export interface KvServiceDeps extends Addresses {
   readonly node: ServedNode;
   readonly store: KvStore;
   readonly calls: Pick<PeerCalls, "forward" | "readIndex" | "members" | "catchUp" | "traffic"> &
+    RenewalRelayDeps["calls"] &
     LagMonitorDeps["calls"];
   /** Tracks the current leader. The node's `onChange` must update it. */
   readonly leaders: LeaderWatch;
@@ -141,6 +145,7 @@ export class KvService {
   readonly leaderLoss: LeaderLoss;
   readonly lag: LagMonitor;
   readonly readProbe: ReadProbe;
+  readonly renewalRelay: RenewalRelay;
   readonly sharedRead: SharedRead;
   readonly load = new ClientRequestStats();
   readonly traffic: Traffic;
@@ -178,17 +183,16 @@ export class KvService {
     this.#readBarrier = readBarrier;
     this.readProbe = new ReadProbe({ ...deps, readBarrier });
     this.sharedRead = new SharedRead({ ...deps, readBarrier });
-    const forwarding = forwardCalls({ ...deps, guard, callTimeoutMs });
+    const lane = { ...deps, guard, callTimeoutMs, backlog: node.backlog, limits: limits.writes };
     const permissions = (this.permissions = new Permissions({ store, audit }));
     const writer = new Writer({
       ...deps,
       permissions,
       readBarrier,
-      forwarding,
+      lanes: { writes: new WriteLane(lane, "writes"), renewals: new WriteLane(lane, "renewals") },
       onNoSpace: (bytes, deadline) => this.alarms.onRefused(bytes, deadline),
       onOverQuota: (message) => (this.space.lastRefusal = message),
       load: this.load,
-      limits: limits.writes,
       valueBytesMax: limits.valueBytesMax,
     });
     this.#renewals = new Renewals({ writer, clock });
@@ -196,7 +200,9 @@ export class KvService {
     const shared = { ...deps, readBarrier, permissions, writer, scheduler, sessionMs };
     this.reads = new Reads(shared);
     this.history = new History({ ...deps, reads: this.reads });
-    this.locks = new Locks({ ...shared, lag, renewals: this.#renewals });
+    const relay = new RenewalRelay({ ...lane, permissions, service: this });
+    this.renewalRelay = relay;
+    this.locks = new Locks({ ...shared, lag, renewals: this.#renewals, relay });
     this.members = new Members({ ...deps, callTimeoutMs, readBarrier, permissions });
     this.backups = new Backups(shared);
     this.top = new Top(shared);
@@ -315,11 +321,26 @@ export class KvService {
 
   /** Renews a lease. Resolves to null if the lease does not exist. */
   async renew(id: LeaseId, call: Call): Promise<Lease | null> {
-    // Renewals from many clients share one command, which is not authorized at apply time.
-    await this.#readBarrier.waitLinearizable(call);
-    this.permissions.authorize(call, "user", ...leaseKeyRequirements(this.#deps.store, id));
-    this.traffic.onWrite(call, { type: "renew", ids: [id] });
-    return this.#renewals.renew(id, call.deadline);
+    const renewed = await this.renewalRelay.renew({
+      target: { type: "lease", id },
+      call,
+      // Renewals from many clients share one command, which is not authorized at apply time.
+      caughtUp: this.#readBarrier.waitLinearizable(call),
+      renewHere: async () => {
+        this.permissions.authorize(call, "user", ...leaseKeyRequirements(this.#deps.store, id));
+        this.traffic.onWrite(call, { type: "renew", ids: [id] });
+        const lease = await this.#renewals.renew(id, call.deadline);
+        return lease && { type: "lease", ...lease };
+      },
+    });
+    return (
+      renewed && {
+        id,
+        ttlMs: renewed.ttlMs,
+        deadline: renewed.deadline,
+        isTtlLease: renewed.isTtlLease,
+      }
+    );
   }
 
   /**

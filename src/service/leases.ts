@@ -6,7 +6,8 @@ import type { Lease } from "../core/kv/leases.ts";
 import type { KvStore } from "../core/kv/store.ts";
 import type { LeaseId } from "../core/kv/mvcc/version.ts";
 import type { RaftNode } from "../core/driver/node.ts";
-import type { NodeId, Term } from "../core/raft/types.ts";
+import type { ProposalRefusal } from "../core/raft/message.ts";
+import type { NodeId, Position, Term } from "../core/raft/types.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { Jobs } from "../lib/jobs.nodejs.ts";
 import { ServiceError } from "../net/request/errors.ts";
@@ -21,6 +22,8 @@ export interface RenewalsDeps {
 
 /** Renewals that arrive within this window share one log entry. */
 const BATCH_WINDOW_MS = 10;
+/** The delay before a batch that was refused for overload is sent again. */
+const RETRY_MS = 100;
 
 interface PendingRenewal {
   readonly id: LeaseId;
@@ -49,10 +52,15 @@ export class Renewals {
       const stopTimer = clock.after(deadline - clock.now(), () => {
         reject(new ServiceError("COMMIT_TIMEOUT", "the renewal was not confirmed in time"));
       });
-      this.#waiting.push({ id, deadline, resolve, reject, stopTimer });
-      if (this.#waiting.length === LEASES_MAX) void this.#send();
-      if (this.#waiting.length === 1) clock.after(BATCH_WINDOW_MS, () => void this.#send());
+      this.#enqueue({ id, deadline, resolve, reject, stopTimer });
     });
+  }
+
+  #enqueue(renewal: PendingRenewal): void {
+    const { clock } = this.#deps;
+    this.#waiting.push(renewal);
+    if (this.#waiting.length === LEASES_MAX) void this.#send();
+    if (this.#waiting.length === 1) clock.after(BATCH_WINDOW_MS, () => void this.#send());
   }
 
   async #send(): Promise<void> {
@@ -63,17 +71,26 @@ export class Renewals {
     const deadline = Math.max(...all.map((each) => each.deadline)) as Millis;
     try {
       const command = encodeCommand({ type: "renew", ids: all.map(({ id }) => id) });
-      const result = await this.#deps.writer.write(command, deadline);
+      const result = await this.#deps.writer.write(command, deadline, true);
       const leases = must(
         result.ok ? (result.leases ?? null) : null,
         "a lease renewal was refused",
       );
       all.forEach(({ resolve }, at) => resolve(leases[at] ?? null));
     } catch (error) {
+      // An error would end the keep-alive streams of all clients in the batch.
+      if (error instanceof ServiceError && error.code === "OVERLOADED") return this.#retry(all);
       for (const { reject } of all) reject(error);
-    } finally {
-      for (const { stopTimer } of all) stopTimer();
     }
+    for (const { stopTimer } of all) stopTimer();
+  }
+
+  /** A renewal that is past its deadline must not extend the lease of a client that has left. */
+  #retry(refused: readonly PendingRenewal[]): void {
+    const { clock } = this.#deps;
+    clock.after(RETRY_MS, () => {
+      for (const renewal of refused) if (renewal.deadline > clock.now()) this.#enqueue(renewal);
+    });
   }
 }
 
@@ -109,10 +126,11 @@ export function startExpiry(deps: ExpiryDeps, jobs: Jobs): void {
   // One entry at a time: on a slow disk, every check would otherwise propose it again.
   const propose = (command: PlainCommand): void => {
     pendingTerm = leaders.now.term;
-    node.submit([encodeCommand(command)], (position) => {
+    const onAppended = (position: Position | ProposalRefusal): void => {
       if (typeof position === "string") pendingTerm = null;
       else node.whenApplied(position, () => (pendingTerm = null));
-    });
+    };
+    node.submit([encodeCommand(command)], onAppended, true);
   };
   const isDueSoon = (): boolean => {
     if (leaders.leader !== leaders.self) return false;

@@ -2,7 +2,7 @@
 import type { Retention } from "../core/kv/mvcc/retention.ts";
 import type { WatchLimits } from "../core/watch/limits.ts";
 import type { CompactionPolicy } from "./auto-compaction.ts";
-import type { WriteLimits } from "./writes.ts";
+import type { WriteLimits } from "./write-lane.ts";
 
 export interface ServiceLimits {
   readonly writes: WriteLimits;
@@ -34,8 +34,13 @@ export function serviceLimits(
   pendingWriteBytes = 128 * MIB,
 ): ServiceLimits {
   return {
-    // 20,000 is about one second of a leader's throughput.
-    writes: { writesMax: 20_000, bytesMax: pendingWriteBytes },
+    writes: {
+      // This is about one second of a leader's throughput.
+      writesMax: 20_000,
+      bytesMax: pendingWriteBytes,
+      // A link of 10 Mbit/s carries this to two followers in a tenth of a second.
+      windowBytesMin: 64 * 1024,
+    },
     electionMs,
     // A healthy leader responds much sooner, and clients still get an error reasonably fast.
     callTimeoutMs: 4 * electionMs,

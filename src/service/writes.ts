@@ -20,11 +20,10 @@ import type { RaftNode } from "../core/driver/node.ts";
 import type { Outcome } from "../core/driver/waiters.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { Timeouts } from "../lib/timeouts.ts";
-import type { NodeId } from "../core/raft/types.ts";
 import { PeerCallError } from "../net/peer/sending/peer-link.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import type { ReadBarrier } from "./cluster/read-barrier.ts";
-import type { ForwardResult, LeaderCalls } from "./cluster/leader-calls.ts";
+import type { ForwardResult } from "./cluster/leader-calls.ts";
 import { LeaderRequest, type LeaderRequestSteps } from "./cluster/leader-request.ts";
 import type { LeaderWatch } from "./cluster/leader-watch.ts";
 import type { Traffic } from "./cluster/traffic.ts";
@@ -38,13 +37,9 @@ import {
 } from "./refusals.ts";
 import type { Actor, Permissions } from "./auth/permissions.ts";
 import { validateReplayedResult } from "./idempotent-replay.ts";
-
-/** Limits on in-flight writes. A longer queue would only use memory. */
-export interface WriteLimits {
-  readonly writesMax: number;
-  /** One write can exceed this, so that a small node accepts the largest command. */
-  readonly bytesMax: number;
-}
+import { isRenewal } from "./renewal-commands.ts";
+import type { WriteLane } from "./write-lane.ts";
+import type { QueuedWrite, Ticket } from "./write-queue.ts";
 
 export interface WriterDeps {
   readonly node: Pick<RaftNode<KvResult>, "submit" | "whenApplied">;
@@ -55,9 +50,8 @@ export interface WriterDeps {
   >;
   readonly readBarrier: Pick<ReadBarrier, "waitForReadIndex">;
   readonly leaders: LeaderWatch;
-  readonly forwarding: Pick<LeaderCalls<Uint8Array, ForwardResult>, "submit">;
+  readonly lanes: { readonly writes: WriteLane; readonly renewals: WriteLane };
   readonly clock: Clock;
-  readonly limits: WriteLimits;
   readonly valueBytesMax: number;
   /** Raises the alarm for a write of this size, before its client gets the error. */
   readonly onNoSpace: (bytes: number, deadline: Millis) => Promise<void>;
@@ -81,11 +75,11 @@ const COMMAND_BYTES_MAX = 12 * 1024 * 1024;
 interface Pending {
   readonly command: Uint8Array;
   readonly deadline: Millis;
+  readonly lane: WriteLane;
 }
 
 export class Writer {
   readonly #deps: WriterDeps;
-  #bytes = 0;
 
   constructor(deps: WriterDeps) {
     this.#deps = deps;
@@ -112,7 +106,7 @@ export class Writer {
     const whole = author === null ? command : ({ type: "as", author, command } as const);
     const problem = validateCommand(whole, this.#deps.valueBytesMax);
     if (problem !== null) throw new ServiceError(problem.code, problem.message);
-    const applied = this.write(encodeValidatedCommand(whole), deadline);
+    const applied = this.write(encodeValidatedCommand(whole), deadline, isRenewal(command));
     const plain = command.type === "once" ? command.command : command;
     this.#deps.traffic.onWrite(actor, plain);
     const written =
@@ -126,23 +120,23 @@ export class Writer {
 
   /**
    * Resolves to the result when the command is applied, which happens at most once. Otherwise
-   * rejects by the deadline, with a ServiceError that says whether it may still be applied.
+   * rejects by the deadline, with a ServiceError that says whether it may still be applied. An
+   * urgent command is a renewal, which passes other writes.
    */
-  write(command: Uint8Array, deadline: Millis): Promise<KvResult> {
+  write(command: Uint8Array, deadline: Millis, isUrgent = false): Promise<KvResult> {
     if (command.length > COMMAND_BYTES_MAX) return Promise.reject(tooLarge(command));
-    const { load, clock, limits } = this.#deps;
-    const { writesMax, bytesMax } = limits;
-    if (load.writesInFlight >= writesMax || this.#bytes >= bytesMax) {
+    const { load, clock, lanes } = this.#deps;
+    const lane = isUrgent ? lanes.renewals : lanes.writes;
+    if (!lane.enter(command.length)) {
       const text = "this node has too many writes in progress";
       return Promise.reject(new ServiceError("OVERLOADED", text));
     }
     load.writesInFlight += 1;
-    this.#bytes += command.length;
     const startedAt = clock.now();
     return new Promise((resolve, reject) => {
       const end = (result: KvResult | Error) => {
         load.writesInFlight -= 1;
-        this.#bytes -= command.length;
+        lane.leave(command.length);
         if (result instanceof Error) {
           load.failedWrites += 1;
           if (!(result instanceof ServiceError) || result.code !== "NO_SPACE")
@@ -158,7 +152,7 @@ export class Writer {
         load.writes.observe(now, now - startedAt);
         resolve(result);
       };
-      new PendingWrite(this.#deps, { command, deadline }, end).start();
+      new PendingWrite(this.#deps, { command, deadline, lane }, end).start();
     });
   }
 }
@@ -167,6 +161,7 @@ class PendingWrite implements LeaderRequestSteps {
   readonly #deps: WriterDeps;
   #command: Uint8Array;
   readonly #deadline: Millis;
+  readonly #lane: WriteLane;
   readonly #end: (result: KvResult | Error) => void;
   readonly #request: LeaderRequest;
   #isChecked = false;
@@ -178,16 +173,19 @@ class PendingWrite implements LeaderRequestSteps {
   #backoffMs = BACKOFF_MIN_MS;
   /** Withdraws the command. Returns false if it was already sent. */
   #withdraw = cannotWithdraw;
+  /** The place of the latest attempt in the queue. */
+  #ticket: Ticket | null = null;
   #stopWaiting = noop;
 
   constructor(
     deps: WriterDeps,
-    { command, deadline }: Pending,
+    { command, deadline, lane }: Pending,
     end: (result: KvResult | Error) => void,
   ) {
     this.#deps = deps;
     this.#command = command;
     this.#deadline = deadline;
+    this.#lane = lane;
     this.#end = end;
     this.#request = new LeaderRequest(deps, deadline, this);
   }
@@ -199,20 +197,37 @@ class PendingWrite implements LeaderRequestSteps {
   /**
    * Sends the command. It is called only while no node has a copy, so it cannot be applied twice.
    */
-  send(leader: NodeId): void {
-    const { store, leaders, node, forwarding } = this.#deps;
+  send(): void {
+    const { store } = this.#deps;
     this.#isAppended = false;
     const isPossible = store.hasRoom(this.#command) && isReadable(this.#command, store);
     if (!this.#isChecked && !isPossible) return this.#catchUpAndRecheck();
     if (!this.#isChecked && encodeForFirstRelease(this.#command, store) !== null)
       return this.#catchUpAndRecheck();
     this.#isChecked = true;
-    if (leader !== leaders.self) {
-      this.#withdraw = forwarding.submit(this.#command, (reply) => this.#onReply(reply));
-      return;
+    const write: QueuedWrite = {
+      bytes: this.#command.length,
+      deadline: this.#deadline,
+      send: (ticket) => this.#sendNow(ticket),
+      refuse: () => this.#finish(congested()),
+    };
+    this.#ticket = this.#lane.queue.add(write);
+  }
+
+  #sendNow(ticket: Ticket): void {
+    const { leaders, node } = this.#deps;
+    const { queue, forwarding, isUrgent } = this.#lane;
+    const onReply = (reply: ForwardResult): void => this.#onReply(reply, ticket);
+    if (leaders.leader === leaders.self) {
+      this.#withdraw = cannotWithdraw;
+      return node.submit([this.#command], onReply, isUrgent);
     }
-    this.#withdraw = cannotWithdraw;
-    node.submit([this.#command], (reply) => this.#onReply(reply));
+    const withdraw = forwarding.submit(this.#command, onReply);
+    this.#withdraw = () => {
+      const isWithdrawn = withdraw();
+      if (isWithdrawn) queue.release(ticket);
+      return isWithdrawn;
+    };
   }
 
   /**
@@ -244,7 +259,10 @@ class PendingWrite implements LeaderRequestSteps {
     decided.catch(fail).catch(store.guard.reporter("a write"));
   }
 
-  #onReply(reply: ForwardResult): void {
+  #onReply(reply: ForwardResult, ticket: Ticket): void {
+    const { queue } = this.#lane;
+    if (typeof reply === "string" || reply instanceof PeerCallError) queue.release(ticket);
+    else queue.onAppended(ticket, reply.index);
     if (this.#request.isEnded) return;
     if (reply === "not_leader") return this.#request.retry();
     if (reply === "busy") return this.#backOff();
@@ -254,7 +272,10 @@ class PendingWrite implements LeaderRequestSteps {
       return this.#finish(new ServiceError("FORWARD_FAILED", text, { cause: reply }));
     }
     this.#isAppended = true;
-    const cancel = this.#deps.node.whenApplied(reply, (outcome) => this.#onOutcome(outcome));
+    const cancel = this.#deps.node.whenApplied(reply, (outcome) => {
+      queue.onDelivered(ticket);
+      this.#onOutcome(outcome);
+    });
     // `whenApplied` may have called back at once.
     if (!this.#isAppended || this.#request.isEnded) return;
     this.#stopWaiting = cancel;
@@ -291,7 +312,13 @@ class PendingWrite implements LeaderRequestSteps {
 
   /** Returns true only if no leader has the command or will ever receive it. */
   #tryWithdraw(): boolean {
-    return this.#request.isWaiting || (!this.#isAppended && this.#withdraw());
+    if (this.#request.isWaiting || this.#leaveQueue()) return true;
+    return !this.#isAppended && this.#withdraw();
+  }
+
+  /** Returns true if the write was still waiting in the queue. */
+  #leaveQueue(): boolean {
+    return this.#ticket !== null && this.#lane.queue.withdraw(this.#ticket);
   }
 
   onRemoved(): void {
@@ -308,6 +335,7 @@ class PendingWrite implements LeaderRequestSteps {
 
   onDeadline(): void {
     const { leader } = this.#deps.leaders;
+    if (this.#leaveQueue()) return this.#finish(congested());
     if (!this.#tryWithdraw()) {
       const text = "the write was not confirmed in time: it may have been applied, or may yet be";
       return this.#finish(new ServiceError("COMMIT_TIMEOUT", text));
@@ -365,4 +393,9 @@ function tooLarge({ length }: Uint8Array): ServiceError {
 function overloaded(): ServiceError {
   const text = "the leader has too many writes in progress";
   return new ServiceError("OVERLOADED", text);
+}
+
+function congested(): ServiceError {
+  const text = "earlier writes have filled the network between the members for too long";
+  return new ServiceError("OVERLOADED", `${text}: the write was not applied`);
 }

@@ -32,6 +32,7 @@ import type { ReadCall } from "../../src/net/request/call.ts";
 import { type NodeDisk, openNodeDisk } from "../../src/core/storage/disk.nodejs.ts";
 import type { StorageError } from "../../src/core/storage/storage-error.ts";
 import type { ForwardReply, MembershipRequest } from "../../src/net/peer/wire/call-schemas.ts";
+import type { RelayedRenewal } from "../../src/net/peer/wire/renewal-schemas.ts";
 import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
 import { eventually } from "../support/until.ts";
 import { Jobs } from "../../src/lib/jobs.nodejs.ts";
@@ -56,7 +57,7 @@ export interface LabNode {
 
 /** A recorded call between nodes. */
 export interface PeerCall {
-  readonly type: "forward" | "readIndex" | "members" | "catchUp" | "traffic";
+  readonly type: "forward" | "readIndex" | "members" | "catchUp" | "traffic" | "renew";
   readonly from: NodeId;
   readonly to: NodeId;
   readonly proposals: number;
@@ -324,6 +325,12 @@ export class Lab {
         ask(
           { type: "catchUp", to, proposals: 0 },
           () => this.get(to).service.catchUpForPeer(),
+          () => Promise.resolve(),
+        ),
+      renew: (to: NodeId, renewals: readonly RelayedRenewal[]) =>
+        ask(
+          { type: "renew", to, proposals: 0 },
+          () => this.get(to).service.renewalRelay.accept(renewals),
           () => Promise.resolve(),
         ),
       traffic: (to: NodeId, by: "prefix" | "client") =>

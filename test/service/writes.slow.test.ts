@@ -299,7 +299,9 @@ describe("under overload", () => {
   });
 
   test("a node limits the number and size of in-flight writes", async () => {
-    await start(CLUSTER, { limits: { writes: { writesMax: 4, bytesMax: 1_000 } } });
+    await start(CLUSTER, {
+      limits: { writes: { writesMax: 4, bytesMax: 1_000, windowBytesMin: 1_000 } },
+    });
     const { service } = await lab.leader();
     const large = service.write(putOf("large", "v".repeat(1_000)), within());
     const next = service.write(putOf("k", "v"), within());

@@ -1,27 +1,24 @@
 /** Drives one Raft core: queues its inputs, and executes its outputs. */
 import { MalformedError } from "../../lib/bytes.ts";
-import type { Guard } from "../../lib/guard.ts";
 import type { MemberChange } from "../raft/change.ts";
 import type { Entry } from "../raft/entry.ts";
 import type { Input, Message, Ready, ProposalRefusal } from "../raft/message.ts";
 import { implausibleReason } from "../raft/plausibility.ts";
-import type { Raft } from "../raft/raft.ts";
-import type { RaftView } from "../raft/view.ts";
-import type { SlowLeaderEvent } from "../raft/slow-leader-state.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { ChangeRefusal, ChangeAccepted } from "../raft/reconfigure.ts";
 import type { TransferRefusal } from "../raft/transfer.ts";
 import type { ClusterTime, Configuration, Index, NodeId, Position } from "../raft/types.ts";
-import type { Millis, Runtime } from "../../lib/clock.ts";
-import type { FrozenState, StateMachine, Transport } from "./interfaces.ts";
+import type { Millis } from "../../lib/clock.ts";
+import type { FrozenState } from "./interfaces.ts";
 import { snapshotBytes } from "../storage/snapshot-format.ts";
-import type { Wal } from "../storage/wal.ts";
 import { toApplyError } from "./apply-error.ts";
+import { Backlog } from "./backlog.ts";
 import { CommitRecorder } from "./commit-recorder.ts";
 import { ForwardedReads } from "./forwarded-reads.ts";
 import type { ChunkResponse, SnapshotChunk } from "./incoming-snapshot.ts";
+import type { CurrentConfiguration, NodeDeps } from "./node-deps.ts";
 import { ReadBatches, type ReadDone, type ReadProof } from "./read-batches.ts";
-import type { SavedSnapshot, Snapshots } from "./snapshots.ts";
+import type { SavedSnapshot } from "./snapshots.ts";
 import { Ticker } from "./ticker.ts";
 import { type Waiter, Waiters } from "./waiters.ts";
 
@@ -39,40 +36,6 @@ const BATCH_DELAY_MS = 5;
  */
 const DELAY_PER_ENTRY_MS = 1;
 
-export interface NodeDeps<Result> {
-  readonly raft: Raft;
-  readonly log: Pick<Wal, "write" | "commitRecord">;
-  readonly transport: Transport;
-  readonly runtime: Runtime;
-  readonly machine: StateMachine<Result>;
-  readonly snapshots: Snapshots;
-  readonly guard: Guard;
-  /** The size limit of the recent results, which may contain large values. */
-  readonly resultsBytesMax?: number | undefined;
-  /** Called after a turn that changed role, term, leader, `isRecovering` or `isRolledBack`. */
-  readonly onChange: (now: RaftStatus, before: RaftStatus) => void;
-  /** Called after a turn in which the configuration changed or was committed. */
-  readonly onConfiguration: (now: CurrentConfiguration) => void;
-  /** Called with the duration of each batch of entries that was applied. */
-  readonly onApplied?: ((ms: number) => void) | undefined;
-  readonly onSlowLeader?: ((event: SlowLeaderEvent) => void) | undefined;
-  /** Called before each proposal. It may propose an entry that must precede it. */
-  readonly beforeProposal?: ((raft: RaftView<"propose">, now: Millis) => void) | undefined;
-}
-
-/** The newest configuration in this node's log, which may not be committed yet. */
-export interface CurrentConfiguration {
-  readonly configuration: Configuration;
-  /** The index of its entry, or of a snapshot that covers the entry. */
-  readonly index: Index;
-  /**
-   * The index of the last membership change. Unlike `index`, it ignores entries that only update a
-   * member's profile.
-   */
-  readonly changedAt: Index;
-  readonly isCommitted: boolean;
-}
-
 /**
  * The outcome of an appended entry.
  *
@@ -87,6 +50,7 @@ export type EntryStatus = "committed" | "lost" | "unknown";
  * iteration, so everything that arrived together shares one log write and one message per peer.
  */
 export class RaftNode<Result> {
+  readonly backlog: Backlog;
   readonly commitRecorder: CommitRecorder;
   readonly forwardedReads: ForwardedReads;
   private readonly deps: NodeDeps<Result>;
@@ -107,6 +71,7 @@ export class RaftNode<Result> {
 
   constructor(deps: NodeDeps<Result>) {
     this.deps = deps;
+    this.backlog = new Backlog(deps.raft.core, deps.runtime);
     this.commitRecorder = new CommitRecorder(deps.raft.core, deps.log);
     const bytesOf = (result: Result): number => deps.machine.resultBytes(result);
     this.waiters = new Waiters(bytesOf, deps.guard, deps.resultsBytesMax);
@@ -190,13 +155,18 @@ export class RaftNode<Result> {
 
   /**
    * Appends all commands to the log, or none. `done` gets the position of the first one, or a
-   * refusal, which guarantees that none will ever be applied.
+   * refusal, which guarantees that none will ever be applied. The leader has a reserve for urgent
+   * commands, which renew or end leases.
    */
-  submit(data: readonly Uint8Array[], done: (result: Position | ProposalRefusal) => void): void {
+  submit(
+    data: readonly Uint8Array[],
+    done: (result: Position | ProposalRefusal) => void,
+    isUrgent = false,
+  ): void {
     this.queueRequest((now) => {
       this.deps.raft.core.now = now; // The callback reads the cluster time of this proposal.
       this.deps.beforeProposal?.(this.deps.raft, now);
-      return this.deps.raft.propose(data, now);
+      return this.deps.raft.propose(data, now, isUrgent);
     }, done);
   }
 

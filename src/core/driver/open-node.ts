@@ -17,7 +17,8 @@ import { readSnapshotChunks, type SnapshotFile, snapshotNames } from "../storage
 import { DamageError, StorageError } from "../storage/storage-error.ts";
 import { EMPTY_WRITE, type Wal, type WalOptions } from "../storage/wal.ts";
 import { newStartNumber } from "./identity.ts";
-import { type CurrentConfiguration, type NodeDeps, RaftNode } from "./node.ts";
+import { RaftNode } from "./node.ts";
+import type { CurrentConfiguration, NodeDeps } from "./node-deps.ts";
 import type { Runtime } from "../../lib/clock.ts";
 import type { Restorer, StateMachine, Transport } from "./interfaces.ts";
 import { type SnapshotEvent, type SnapshotLimits, Snapshots } from "./snapshots.ts";

@@ -41,6 +41,8 @@ export class Waiters<Result> {
   /** A ring buffer of recent results, indexed by log index modulo RECENT_MAX. */
   private readonly recent: (Applied<Result> | undefined)[] = [];
   private recentBytes = 0;
+  /** The term of the last applied entry. No later entry can have a lower one. */
+  private term = 0;
   private readonly bytesOf: (result: Result) => number;
   private readonly proposals = new TransientMap<Index, WaitingProposal<Result>[]>();
   /** Reads that were confirmed together share an index, so there are few indexes. */
@@ -70,6 +72,10 @@ export class Waiters<Result> {
     const { index, term } = position;
     const guarded: Waiter<Result> = (outcome) =>
       this.guard.contained("a write", () => done(outcome));
+    if (term < this.term) {
+      guarded({ kind: "lost" });
+      return () => {};
+    }
     const waiting = { term, done: guarded };
     const list = this.proposals.get(index);
     if (list === undefined) this.proposals.set(index, [waiting]);
@@ -93,9 +99,23 @@ export class Waiters<Result> {
     const applied = { position: { index, term }, result, bytes };
     this.remember(applied);
     const list = this.proposals.get(index);
-    if (list === undefined) return;
-    this.proposals.delete(index);
-    for (const waiting of list) resolveOutcome(waiting.term, waiting.done, applied);
+    if (list !== undefined) {
+      this.proposals.delete(index);
+      for (const waiting of list) resolveOutcome(waiting.term, waiting.done, applied);
+    }
+    if (term > this.term) this.beginTerm(term);
+  }
+
+  /** The remaining proposals of earlier terms are lost, even if the log never gets that long. */
+  private beginTerm(term: Term): void {
+    this.term = term;
+    for (const [index, list] of [...this.proposals]) {
+      for (const waiting of list) {
+        if (waiting.term >= term) continue;
+        this.removeProposal(index, waiting);
+        waiting.done({ kind: "lost" });
+      }
+    }
   }
 
   /** Must be called when a snapshot up to `index` was installed. */

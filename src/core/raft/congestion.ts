@@ -1,12 +1,12 @@
 /**
- * Measures whether the leader's links make writes time out. Slow disks also delay commits, so the
- * transport must confirm that the bytes wait in the network. Writes are late in two cases:
+ * Measures whether the leader's links make writes time out.
  *
- * - An entry has waited a request timeout for its commit, and further writes arrive. The time that
- *   the largest entry needs on a sufficient link is added, so a single write causes no election.
- * - Forwarded writes keep arriving slowly. The leader times large ones itself. Small ones share a
- *   stream whose congestion the follower reports. A slow minority does not count, because the slow
- *   links may be its own.
+ * Writes are *late* if they fail in the queue of a node, or wait for a request timeout. Members
+ * before 0.12.0 have no queue, so their writes wait in the log or on their way to the leader.
+ *
+ * Slow disks also make writes late, so a link must be confirmed as *congested*. Either the transport
+ * has a backlog for the follower, or the follower's writes are late although the leader has sent it
+ * all entries. A congested minority does not count, because the slow links may be its own.
  *
  * While its followers report congestion, a leader refuses takeovers, which could go to another slow
  * member.
@@ -17,21 +17,31 @@ import type { Core } from "./core.ts";
 import type { Progress } from "./progress.ts";
 import { isQuorum } from "./quorum.ts";
 import type { Leader } from "./role.ts";
-import type { Congestion, SlowLink } from "./slow-leader-state.ts";
+import type { Congestion } from "./slow-leader-state.ts";
 import { asIndex, type NodeId } from "./types.ts";
 
 /** No single write is late on a link of this bandwidth, which is 10 Mbit/s. */
 const SUFFICIENT_BYTES_PER_MS = 1_250;
-/** Forwarded writes must be slow for this many request timeouts, which excuses a short burst. */
-const SLOW_FORWARDING_TIMEOUTS = 1.5;
+/** An overload is lasting after this many request timeouts, which excuses a short burst. */
+const LASTING_TIMEOUTS = 1.5;
+
+/** Writes are late in the queue of this member, which may be the leader itself. */
+export function noteLateWrites(core: Core, member: NodeId, now: number): void {
+  if (core.role.kind !== "leader") return;
+  core.role.lateWritesAt = now;
+  const progress = core.role.progress.get(member);
+  // Unsent entries wait for the follower's disk, unless the transport has a backlog.
+  if (progress !== undefined && progress.nextIndex > core.log.lastIndex)
+    progress.forwardsSlowlyUntil = now + gapMs(core);
+}
 
 /** A request from the follower has been arriving for `elapsedMs`. */
 export function noteSlowForward(core: Core, from: NodeId, elapsedMs: number): void {
-  const progress = core.role.kind === "leader" ? core.role.progress.get(from) : undefined;
-  if (progress === undefined) return;
-  const { catchUpMs, requestMs } = timeoutsFor(core.options.electionMs);
-  // The mark lasts until the follower's next request can be as old.
-  if (elapsedMs >= catchUpMs) progress.forwardsSlowlyUntil = core.now + requestMs / 2;
+  if (core.role.kind !== "leader") return;
+  const progress = core.role.progress.get(from);
+  if (progress === undefined || elapsedMs < timeoutsFor(core.options.electionMs).catchUpMs) return;
+  core.role.lateWritesAt = core.now;
+  progress.forwardsSlowlyUntil = core.now + gapMs(core);
 }
 
 /** Small forwarded writes share a stream with the acknowledgements, so both are equally late. */
@@ -51,39 +61,74 @@ export function awaitsCongestedFollowers(core: Core, leader: Leader): boolean {
 /** Updates `leader.congestion`. `stalledMs` is how long the process was just paused. */
 export function trackCongestion(core: Core, leader: Leader, stalledMs: number): void {
   const { now, log, options } = core;
-  const forwardsSlowly = (progress: Progress): boolean => now < progress.forwardsSlowlyUntil;
+  const { peerMs, requestMs } = timeoutsFor(options.electionMs);
+  // Without further writes, a backlog in the log ends by itself.
+  if (now - leader.proposedAt < peerMs && commitWaitMs(core, leader) >= requestMs)
+    leader.lateWritesAt = now;
+  if (leader.congestion === null && now - leader.lateWritesAt >= peerMs) return;
+  const hasBacklog = (progress: Progress, id: NodeId): boolean =>
+    progress.mode === "snapshot" || (options.probeBacklog?.(id).ms ?? 0) >= peerMs / 4;
   const isCongested = (progress: Progress, id: NodeId): boolean =>
-    forwardsSlowly(progress) || progress.mode === "snapshot" || options.isCongested?.(id) === true;
-  if (hasQuorumWithout(core, leader, isCongested)) {
-    leader.congestion = null;
-    return;
+    now < progress.forwardsSlowlyUntil || hasBacklog(progress, id);
+  if (!hasQuorumWithout(core, leader, isCongested)) {
+    leader.congestion ??= startCongestion(core, leader);
+    leader.congestion.seenAt = now;
+    if (!hasQuorumWithout(core, leader, hasBacklog)) leader.congestion.link = "uplink";
   }
-  leader.congestion ??= { since: now, forwardingSince: now, largestBytes: 0, scannedIndex: 0 };
   const { congestion } = leader;
+  if (congestion === null) return;
   congestion.since = Math.min(congestion.since + stalledMs, now);
-  congestion.forwardingSince = hasQuorumWithout(core, leader, forwardsSlowly)
-    ? now
-    : Math.min(congestion.forwardingSince + stalledMs, now);
   const firstIndex = Math.max(congestion.scannedIndex, log.committed) + 1;
   for (let index = firstIndex; index <= log.lastIndex; index++) {
     const { bytes } = log.entryAt(asIndex(index));
     congestion.largestBytes = Math.max(congestion.largestBytes, bytes.length);
   }
   congestion.scannedIndex = log.lastIndex;
+  if (now - congestion.seenAt >= gapMs(core)) leader.congestion = null;
 }
 
-/** The direction in which the leader's links make writes time out now, if any. */
-export function slowLinkOf(core: Core, leader: Leader, congestion: Congestion): SlowLink | null {
+function startCongestion(core: Core, leader: Leader): Congestion {
   const { now } = core;
+  const start = { since: now, committedBytes: committedBytes(core, leader) };
+  return { ...start, seenAt: now, link: "downlink", largestBytes: 0, scannedIndex: 0 };
+}
+
+/**
+ * Whether writes are still late after a lasting congestion. The time that the largest entry needs
+ * on a sufficient link is added, so a single write causes no election.
+ */
+export function isOverloaded(core: Core, leader: Leader, congestion: Congestion): boolean {
   const { peerMs, requestMs } = timeoutsFor(core.options.electionMs);
-  if (now - congestion.forwardingSince >= SLOW_FORWARDING_TIMEOUTS * requestMs) return "downlink";
-  if (now - congestion.since < requestMs / 2) return null;
-  // Without further writes, the backlog ends by itself.
-  if (now - leader.proposedAt >= peerMs) return null;
+  if (core.now - leader.lateWritesAt >= peerMs) return false;
   // One more copy than the followers get allows for other traffic.
   const copies = leader.progress.size + 1;
   const transferMs = (copies * congestion.largestBytes) / SUFFICIENT_BYTES_PER_MS;
-  return commitWaitMs(core, leader) >= requestMs + transferMs ? "uplink" : null;
+  const lastedMs = Math.min(congestion.seenAt, leader.lateWritesAt) - congestion.since;
+  return lastedMs >= LASTING_TIMEOUTS * requestMs + transferMs;
+}
+
+/**
+ * What the leader's congested links have carried, scaled to the time `ms`. `pendingBytes` is the
+ * part of the uncommitted entries that is assumed to have crossed them too.
+ */
+export function carriedBytes(
+  core: Core,
+  leader: Leader,
+  { ms, pendingBytes }: { readonly ms: number; readonly pendingBytes: number },
+): number {
+  const congestion = must(leader.congestion, "the links are not congested");
+  const bytes = committedBytes(core, leader) - congestion.committedBytes + pendingBytes;
+  return Math.max(1, Math.ceil((bytes * ms) / (core.now - congestion.since)));
+}
+
+/** The size of the commands that this leader has committed, apart from a constant. */
+export function committedBytes({ log }: Core, leader: Leader): number {
+  return leader.proposedBytes - log.bytesAfter(log.committed);
+}
+
+/** Signs of congestion belong together if they are at most this far apart. */
+function gapMs(core: Core): number {
+  return timeoutsFor(core.options.electionMs).requestMs / 2;
 }
 
 /** How long the oldest uncommitted entry has waited at this leader. */

@@ -5,7 +5,7 @@ import type { Core } from "./core.ts";
 import { commitToReadIndex } from "./follower-reads.ts";
 import type { RaftLog } from "./log.ts";
 import type { MessageOf } from "./message.ts";
-import { abstainsFromCampaign, noteResignation } from "./slow-leader.ts";
+import { abstainsFromCampaign, hasResigned, noteResignation } from "./slow-leader.ts";
 import { isStalledBefore, onTakeoverRequest, pollIfStalled } from "./takeover.ts";
 import { asIndex, type Index, type NodeId, type Position, type Term } from "./types.ts";
 
@@ -160,7 +160,7 @@ export function onTimeoutNow(core: Core, m: MessageOf<"timeoutNow">): void {
   if (role.kind === "leader") return onTakeoverRequest(core, role, m.from);
   if (role.kind !== "follower" || (role.leader !== null && role.leader !== m.from)) return;
   // A follower's request for a takeover can arrive after this node has resigned.
-  if (abstainsFromCampaign(core)) return;
+  if (hasResigned(core)) return;
   if (core.mayCampaign && !core.diskHangsAt(core.now)) campaign(core, true);
 }
 

@@ -47,6 +47,7 @@ export function becomeLeader(core: Core): void {
     diskKeptUpAt: core.now,
     congestion: null,
     trial: null,
+    lateWritesAt: Number.NEGATIVE_INFINITY,
     proposedAt: core.now,
     proposedBytes: 0,
   };
@@ -211,6 +212,7 @@ export function advanceLeader(core: Core, leader: Leader): void {
   transferFromSlowDisk(core, leader);
   if (core.reads.hasWaiting && hasCommittedInTerm(core)) startReads(core, leader);
   advanceTransfer(core, leader);
+  if (core.role !== leader) return;
   for (const [peer, progress] of leader.progress) replicate(core, peer, progress);
   if (leader.hedgeAt === null) return;
   if (core.now >= leader.hedgeAt) broadcastHeartbeat(core, leader);

@@ -8,15 +8,23 @@ import { asIndex, type Position } from "./types.ts";
 
 /** How much a new leader may append to a full log: many deletes plus one large write. */
 const SPARE_BYTES_MAX = 2 * 1024 * 1024;
+/** Urgent commands may use this multiple of the limits on unapplied entries. */
+const URGENT_RATIO = 1.25;
 
-/** Appends all commands or none. Returns the position of the first one. */
-export function propose(core: Core, data: readonly Uint8Array[]): Position | ProposalRefusal {
-  // The log must not grow during a leadership transfer, so that the target can catch up.
-  if (core.role.kind !== "leader" || core.role.transfer !== null) return "not_leader";
+/**
+ * Appends all commands or none. Returns the position of the first one. Urgent commands renew or end
+ * leases. They have a reserve beyond each limit, so that other commands cannot crowd them out.
+ */
+export function propose(
+  core: Core,
+  data: readonly Uint8Array[],
+  isUrgent: boolean,
+): Position | ProposalRefusal {
+  if (core.role.kind !== "leader" || isClosed(core, core.role, isUrgent)) return "not_leader";
   // A leader that is being removed never learns whether entries after its removal are committed.
   if (memberOf(core.configuration, core.id) === undefined) return "not_leader";
   core.role.proposedAt = core.now;
-  if (isBusy(core, core.role, data)) return "busy";
+  if (isBusy(core, core.role, data, isUrgent)) return "busy";
   const first: Position = { index: asIndex(core.log.lastIndex + 1), term: core.term };
   for (const item of data) {
     core.appendNew("command", item);
@@ -26,21 +34,38 @@ export function propose(core: Core, data: readonly Uint8Array[]): Position | Pro
 }
 
 /**
+ * The log must not grow during a leadership transfer, so that the target can catch up. But a slow
+ * leader's backlog takes long, and urgent commands add little to it.
+ */
+function isClosed({ log }: Core, { transfer }: Leader, isUrgent: boolean): boolean {
+  if (transfer === null) return false;
+  return !isUrgent || log.committed >= (transfer.resignation?.backlogEnd ?? 0);
+}
+
+/**
  * Followers accept entries beyond the limit, so a new leader's log can exceed it. If its disk has
  * no space for a snapshot, only deletes can free space, and deletes are entries too. So a new
  * leader gets a small allowance beyond the limit.
  */
-function isLogFull(core: Core, leader: Leader, bytes: number): boolean {
+function isLogFull(core: Core, leader: Leader, bytes: number, isUrgent: boolean): boolean {
   const { log, logBytesMax } = core;
   // No snapshot has to start before the log is half full, so a large entry could wait forever.
   if (!core.isLogHalfFull || log.bytes + bytes <= logBytesMax) return false;
-  return leader.proposedBytes + bytes > Math.min(SPARE_BYTES_MAX, logBytesMax / 4);
+  const spareBytes = Math.min(SPARE_BYTES_MAX, logBytesMax / 4);
+  if (isUrgent && log.bytes + bytes <= logBytesMax + spareBytes) return false;
+  return leader.proposedBytes + bytes > spareBytes;
 }
 
-function isBusy(core: Core, leader: Leader, data: readonly Uint8Array[]): boolean {
+function isBusy(
+  core: Core,
+  leader: Leader,
+  data: readonly Uint8Array[],
+  isUrgent: boolean,
+): boolean {
   const { log, options } = core;
   const bytes = data.reduce((sum, item) => sum + ENTRY_HEADER_BYTES + item.length, 0);
-  if (isLogFull(core, leader, bytes)) return true;
-  if (log.unappliedBytes + bytes > options.unappliedBytesMax) return true;
-  return log.lastIndex - log.applied + data.length > options.unappliedEntriesMax;
+  if (isLogFull(core, leader, bytes, isUrgent)) return true;
+  const ratio = isUrgent ? URGENT_RATIO : 1;
+  if (log.unappliedBytes + bytes > ratio * options.unappliedBytesMax) return true;
+  return log.lastIndex - log.applied + data.length > ratio * options.unappliedEntriesMax;
 }

@@ -122,11 +122,11 @@ export class Raft {
   /**
    * Appends all commands or none, and returns the position of the first one. They are committed
    * when `drain` returns an entry with that index and term. After a refusal none of them is ever
-   * applied.
+   * applied. proposals.ts explains `isUrgent`.
    */
-  propose(data: readonly Uint8Array[], now: Millis): Position | ProposalRefusal {
+  propose(data: readonly Uint8Array[], now: Millis, isUrgent = false): Position | ProposalRefusal {
     this.core.now = now;
-    return propose(this.core, data);
+    return propose(this.core, data, isUrgent);
   }
 
   /**

@@ -1,8 +1,8 @@
 /** The role of a node in its term, and the state that belongs to that role. */
 import type { Progress } from "./progress.ts";
-import type { Congestion, Trial } from "./slow-leader-state.ts";
+import type { Congestion, Period, Series } from "./slow-leader-state.ts";
 import type { Millis } from "../../lib/clock.ts";
-import type { ClusterTime, NodeId } from "./types.ts";
+import type { ClusterTime, Index, NodeId } from "./types.ts";
 
 export type Role = Follower | Precandidate | Candidate | Leader;
 
@@ -50,7 +50,10 @@ export interface Leader {
   /** The last time at which this node's disk had kept up with the disks of a quorum. */
   diskKeptUpAt: Millis;
   congestion: Congestion | null;
-  trial: Trial | null;
+  /** A period without congestion, in which this leader can prove that it is faster. */
+  trial: Period | null;
+  /** When writes were last known to be late at any member (congestion.ts). */
+  lateWritesAt: number;
   /** When the last proposal arrived, even if it was refused as `busy`. */
   proposedAt: Millis;
   /** The encoded size of the commands that this leader has appended in its term. */
@@ -64,4 +67,10 @@ export interface Transfer {
   readonly until: Millis;
   /** When to send or resend `timeoutNow` to the target. */
   askAt: Millis;
+  /** Set if the leader hands over because of its link (slow-leader.ts). */
+  readonly resignation?: {
+    readonly series: Series;
+    /** The last entry at the start of the transfer. */
+    readonly backlogEnd: Index;
+  };
 }

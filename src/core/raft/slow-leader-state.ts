@@ -4,14 +4,21 @@ import type { NodeId, Term } from "./types.ts";
 /** `uplink`: entries leave too slowly. `downlink`: forwarded writes arrive too slowly. */
 export type SlowLink = "uplink" | "downlink";
 
-/** A period in which every quorum needs a congested link. */
-export interface Congestion {
-  since: number;
-  /** Since when slow forwarded writes alone have affected every quorum. */
-  forwardingSince: number;
+/** A period in which every quorum needs a congested link. It begins when writes are late. */
+export interface Congestion extends Period {
+  /** When the links were last seen to be congested. */
+  seenAt: number;
+  link: SlowLink;
   /** The size of the largest entry of this period, among those up to `scannedIndex`. */
   largestBytes: number;
   scannedIndex: number;
+}
+
+/** The start of a period in which a leader measures what it carries. */
+export interface Period {
+  since: number;
+  /** The leader's `committedBytes` at that time. */
+  readonly committedBytes: number;
 }
 
 /** An event for the operator's log. */
@@ -23,19 +30,15 @@ export interface SlowLeaderEvent {
 
 /** The leaders that have resigned in a row. */
 export interface Series {
-  /** It is empty once a faster leader has been found. */
+  /** The fastest one comes last. The list is empty once a faster leader has been found. */
   readonly members: readonly NodeId[];
   /** How many series before this one have found no faster leader. */
   readonly failures: number;
-  /** What the last of these leaders could not send in time. It is 0 if the cause was another. */
+  /**
+   * The most that the fastest of these leaders can carry in the time of a trial. Release 0.11.0
+   * sends its backlog instead, or 0 if its downlink was slow.
+   */
   readonly backlogBytes: number;
-}
-
-/** A period without congestion, in which a leader can prove that it is faster. */
-export interface Trial {
-  readonly startedAt: number;
-  /** The leader's `proposedBytes` at that time. */
-  readonly proposedBytes: number;
 }
 
 /** The latest resignation that a node knows of. */

@@ -3,17 +3,19 @@
  *
  * A leader cannot tell whether only its own link is slow, so it lets another member try. It
  * *resigns*: it steps down, and tells the voters which leaders have done so in a row. Once every
- * majority contains one of those, no majority is faster, and the leader stays.
+ * majority contains one of those, no majority is faster. The leader then stays, unless one of its
+ * predecessors was much faster.
  */
+import type { Millis } from "../../lib/clock.ts";
 import { timeoutsFor } from "../../lib/timeouts.ts";
-import { slowLinkOf, trackCongestion } from "./congestion.ts";
+import { carriedBytes, committedBytes, isOverloaded, trackCongestion } from "./congestion.ts";
 import type { Core } from "./core.ts";
 import type { MessageOf } from "./message.ts";
 import { isQuorum } from "./quorum.ts";
-import type { Leader } from "./role.ts";
+import type { Leader, Transfer } from "./role.ts";
 import type { Series } from "./slow-leader-state.ts";
-import { mostUpToDate, startTransfer, stepDown } from "./transfer.ts";
-import { asIndex, type NodeId } from "./types.ts";
+import { mostUpToDate, resign, startTransfer } from "./transfer.ts";
+import type { NodeId } from "./types.ts";
 
 /**
  * For how many election timeouts the leader's disk may lag before leadership is transferred. This
@@ -26,6 +28,10 @@ const ABSTENTION_TIMEOUTS = 10;
 const BACKOFF_DOUBLINGS_MAX = 5;
 /** After this many times the backoff, a slow leader counts as a new problem. */
 const BACKOFF_RESET_FACTOR = 4;
+/** A leader is faster if it carries this multiple. Equal links can measure a little differently. */
+const FASTER_RATIO = 1.25;
+/** A predecessor that has carried this multiple is worth another election. */
+const MUCH_FASTER_RATIO = 2;
 
 /**
  * Moves leadership away from a slow disk (§10.2.1 of the thesis). A quorum of the other voters can
@@ -43,25 +49,51 @@ export function transferFromSlowDisk(core: Core, leader: Leader): void {
   if (typeof started !== "string") core.slowLeader = { cause: "disk", successor: started.target };
 }
 
-/**
- * A transfer would wait for the backlog, so the leader steps down instead. The successor replaces
- * the entries that it lacks, and none of those is committed.
- */
+/** Starts or ends a handover. `stalledMs` is how long the process was just paused. */
 export function resignFromSlowLink(core: Core, leader: Leader, stalledMs: number): void {
   trackCongestion(core, leader, stalledMs);
-  if (leader.congestion === null) return endSeriesIfFaster(core, leader);
+  const { congestion, transfer } = leader;
+  if (transfer !== null) return endOverdueHandover(core, leader, transfer);
+  if (congestion === null) return endSeriesIfFaster(core, leader);
   leader.trial = null;
-  const cause = slowLinkOf(core, leader, leader.congestion);
-  if (cause === null) return;
-  const { members, failures } = seriesWithSelf(core);
-  const successor = successorOutside(core, leader, members);
-  core.slowLeader = { cause, successor };
-  if (successor === null) return;
-  const backlogBytes = cause === "uplink" ? uncommittedBytes(core) : 0;
-  const series = { members, failures, backlogBytes };
-  core.resignation = { ...series, term: core.term, at: core.now };
-  for (const id of core.otherVoters) core.send(id, { type: "resigned", ...series });
-  stepDown(core, leader, successor);
+  if (!isOverloaded(core, leader, congestion)) return;
+  const carried = (pendingBytes: number): number =>
+    carriedBytes(core, leader, { ms: trialMs(core), pendingBytes });
+  const series = seriesWithSelf(core, carried(congestion.largestBytes));
+  // Entries are committed in batches, so all uncommitted ones may have almost arrived.
+  const mostBytes = carried(core.log.bytesAfter(core.log.committed));
+  const isMuchSlower = series.backlogBytes > MUCH_FASTER_RATIO * mostBytes;
+  const fastest = isMuchSlower ? series.members.at(-1) : undefined;
+  const target = successorOutside(core, leader, series.members) ?? fastest;
+  const hasStarted = target !== undefined && startHandover(core, leader, target, series);
+  core.slowLeader = { cause: congestion.link, successor: hasStarted ? target : null };
+}
+
+/**
+ * The leader resigns when the target has the whole log. No write is then lost, and the target is
+ * sure to win the election. Returns false if the target cannot take over.
+ */
+function startHandover(core: Core, leader: Leader, target: NodeId, series: Series): boolean {
+  if (typeof startTransfer(core, target) === "string") return false;
+  const { catchUpMs, requestMs } = timeoutsFor(core.options.electionMs);
+  const until = (core.now + (series.members.includes(target) ? requestMs : catchUpMs)) as Millis;
+  const resignation = { series, backlogEnd: core.log.lastIndex };
+  leader.transfer = { target, until, askAt: core.now, resignation };
+  return true;
+}
+
+/**
+ * If the backlog takes too long, the leader resigns anyway. Its successor replaces the entries that
+ * it lacks, and none of those is committed. A return to a predecessor is given up for good instead,
+ * because another slow member could win the election.
+ */
+function endOverdueHandover(core: Core, leader: Leader, transfer: Transfer): void {
+  if (transfer.resignation === undefined || core.now < transfer.until) return;
+  const { series } = transfer.resignation;
+  leader.transfer = null;
+  const successor = successorOutside(core, leader, series.members);
+  if (successor !== null) return resign(core, leader, series, successor);
+  core.resignation &&= { ...core.resignation, backlogBytes: 0 };
 }
 
 export function noteResignation(core: Core, m: MessageOf<"resigned">): void {
@@ -69,6 +101,11 @@ export function noteResignation(core: Core, m: MessageOf<"resigned">): void {
   // The message can arrive twice, and on a slow link even after this node has been elected.
   if (term <= (core.resignation?.term ?? 0)) return;
   core.resignation = { members, failures, backlogBytes, term, at: core.now };
+}
+
+/** Whether this node has led the current term, and resigned. */
+export function hasResigned(core: Core): boolean {
+  return core.resignation?.term === core.term && core.vote === core.id;
 }
 
 /** A leader that has resigned has the longest log, so it would win the next election. */
@@ -81,52 +118,53 @@ export function abstainsFromCampaign(core: Core): boolean {
 }
 
 /**
- * If a member of the series is the next leader, the others could not elect one of their own. They
- * then count as tried, because each further attempt would leave the cluster without a leader.
+ * If a member of the series is the next leader, it is the fastest, or the others could not elect one
+ * of their own. They then count as tried, because a further attempt would only cause an outage.
  */
 export function noteElected(core: Core): void {
   const { resignation } = core;
   if (resignation === null || !resignation.members.includes(core.id)) return;
   if (core.log.lastTerm > resignation.term) return;
-  core.resignation = { ...resignation, members: core.otherVoters };
+  core.resignation = { ...resignation, members: [...core.otherVoters, core.id] };
 }
 
 /**
- * The series ends when a leader has carried its predecessor's backlog without congestion. A quiet
- * time proves nothing, because the next burst of writes would then start a new series.
+ * The series ends when a leader has carried clearly more than its predecessors can. A quiet time
+ * proves nothing, because the next burst of writes would then start a new series.
  */
 function endSeriesIfFaster(core: Core, leader: Leader): void {
   const { now, resignation } = core;
   if (resignation === null || resignation.backlogBytes === 0) return;
-  const { proposedBytes, progress } = leader;
   // Its responses wait behind its backlog, so at first a predecessor gets no entries. That relieves
   // the link of an equally slow leader.
-  if (resignation.members.some((id) => progress.get(id)?.mode === "probe")) leader.trial = null;
-  const trial = (leader.trial ??= { startedAt: now, proposedBytes });
-  if (now - trial.startedAt < timeoutsFor(core.options.electionMs).silenceMs) return;
+  if (resignation.members.some((id) => leader.progress.get(id)?.mode === "probe"))
+    leader.trial = null;
+  const bytes = committedBytes(core, leader);
+  const trial = (leader.trial ??= { since: now, committedBytes: bytes });
+  if (now - trial.since < trialMs(core)) return;
   leader.trial = null;
-  if (proposedBytes - trial.proposedBytes < resignation.backlogBytes) return;
+  if (bytes - trial.committedBytes < FASTER_RATIO * resignation.backlogBytes) return;
   core.resignation = { ...resignation, members: [], backlogBytes: 0 };
 }
 
+function trialMs(core: Core): number {
+  return timeoutsFor(core.options.electionMs).silenceMs;
+}
+
 /** Links can recover unnoticed, so a new series starts after a backoff. */
-function seriesWithSelf(core: Core): Omit<Series, "backlogBytes"> {
+function seriesWithSelf(core: Core, ownBytes: number): Series {
   const { id, now, options, resignation, otherVoters } = core;
-  const first = { members: [id], failures: 0 };
+  const first = { members: [id], failures: 0, backlogBytes: ownBytes };
   if (resignation === null || resignation.members.length === 0) return first;
-  const { members, failures, at } = resignation;
+  const { members, failures, backlogBytes, at } = resignation;
   const backoffMs = 2 * timeoutsFor(options.electionMs).absenceMs * 2 ** failures;
   if (now - at >= BACKOFF_RESET_FACTOR * backoffMs) return first;
   if (now - at >= backoffMs)
-    return { members: [id], failures: Math.min(failures + 1, BACKOFF_DOUBLINGS_MAX) };
-  return { members: [...otherVoters.filter((voter) => members.includes(voter)), id], failures };
-}
-
-function uncommittedBytes({ log }: Core): number {
-  let bytes = 0;
-  for (let index = log.committed + 1; index <= log.lastIndex; index++)
-    bytes += log.entryAt(asIndex(index)).bytes.length;
-  return bytes;
+    return { ...first, failures: Math.min(failures + 1, BACKOFF_DOUBLINGS_MAX) };
+  const others = members.filter((member) => otherVoters.includes(member));
+  const isFastest = ownBytes >= backlogBytes || members.at(-1) === id;
+  if (!isFastest) return { members: [id, ...others], failures, backlogBytes };
+  return { members: [...others, id], failures, backlogBytes: ownBytes };
 }
 
 /** Returns null unless the remaining voters can elect the successor by themselves. */

@@ -4,6 +4,7 @@
  */
 import type { Core } from "./core.ts";
 import type { Leader } from "./role.ts";
+import type { Series } from "./slow-leader-state.ts";
 import type { Millis } from "../../lib/clock.ts";
 import type { NodeId } from "./types.ts";
 
@@ -43,7 +44,8 @@ export function startTransfer(
  */
 export function onTransferTick(core: Core, leader: Leader): void {
   const { transfer } = leader;
-  if (transfer === null) return;
+  // slow-leader.ts decides how the transfer of a resignation ends.
+  if (transfer === null || transfer.resignation !== undefined) return;
   if (core.now >= transfer.until) leader.transfer = null;
 }
 
@@ -53,8 +55,10 @@ export function advanceTransfer(core: Core, leader: Leader): void {
   if (transfer === null || core.now < transfer.askAt) return;
   const progress = leader.progress.get(transfer.target);
   if (progress === undefined || progress.ackedIndex < core.log.lastIndex) return;
+  const { resignation, target } = transfer;
+  if (resignation !== undefined) return resign(core, leader, resignation.series, target);
   transfer.askAt = (core.now + core.options.heartbeatMs) as Millis;
-  core.send(transfer.target, { type: "timeoutNow" });
+  core.send(target, { type: "timeoutNow" });
 }
 
 /** Stops leading at once, and asks a voter to campaign: by default, that with the longest log. */
@@ -65,6 +69,13 @@ export function stepDown(
 ): void {
   if (target !== null) core.send(target, { type: "timeoutNow" });
   core.becomeFollower(core.term);
+}
+
+/** Steps down, and tells the voters which leaders have done so in a row (slow-leader.ts). */
+export function resign(core: Core, leader: Leader, series: Series, successor: NodeId): void {
+  core.resignation = { ...series, term: core.term, at: core.now };
+  for (const id of core.otherVoters) core.send(id, { type: "resigned", ...series });
+  stepDown(core, leader, successor);
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Keeps what a node knows about the members in the files outside its log. */
 import { PeerRegistry } from "../../core/driver/identity.ts";
-import type { CurrentConfiguration } from "../../core/driver/node.ts";
+import type { CurrentConfiguration } from "../../core/driver/node-deps.ts";
 import { isJoint } from "../../core/raft/membership.ts";
 import { isRecovering } from "../../core/raft/recovering.ts";
 import type { Disk } from "../../core/storage/disk.ts";

@@ -1,6 +1,6 @@
 /** The latest events of this node, as text for the overview of the cluster. */
 import { isJoint } from "../../core/raft/membership.ts";
-import type { CurrentConfiguration } from "../../core/driver/node.ts";
+import type { CurrentConfiguration } from "../../core/driver/node-deps.ts";
 import type { SnapshotEvent } from "../../core/driver/snapshots.ts";
 import type { RaftStatus } from "../../core/raft/status.ts";
 import type { Configuration, NodeId } from "../../core/raft/types.ts";

@@ -1,5 +1,5 @@
 /** One node's view of the cluster's members and their replication progress. */
-import type { CurrentConfiguration } from "../../core/driver/node.ts";
+import type { CurrentConfiguration } from "../../core/driver/node-deps.ts";
 import type { FollowerStatus, RaftStatus } from "../../core/raft/status.ts";
 import { isJoint } from "../../core/raft/membership.ts";
 import type { Configuration, Member, NodeId } from "../../core/raft/types.ts";

@@ -1,5 +1,5 @@
 /** Forwards client requests to the leader, in batches. */
-import { must } from "../../lib/assert.ts";
+import { assert } from "../../lib/assert.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Guard } from "../../lib/guard.ts";
 import { TransientSet } from "../../lib/transient-map.ts";
@@ -52,7 +52,7 @@ interface QueuedRequest<Request, Reply> {
 
 /** A request is forwarded at most one hop: the receiver replies even if it is not the leader. */
 export class LeaderCalls<Request, Reply> {
-  readonly #deps: LeaderCallsDeps;
+  readonly #deps: Omit<LeaderCallsDeps, "calls">;
   readonly #policy: BatchPolicy<Request, Reply>;
   readonly #waiting = new TransientSet<QueuedRequest<Request, Reply>>();
   readonly #calls = new Map<NodeId, number>();
@@ -60,7 +60,7 @@ export class LeaderCalls<Request, Reply> {
   #lastCallAt = 0;
   #hasTimer = false;
 
-  constructor(deps: LeaderCallsDeps, kind: BatchPolicy<Request, Reply>) {
+  constructor(deps: Omit<LeaderCallsDeps, "calls">, kind: BatchPolicy<Request, Reply>) {
     this.#deps = deps;
     this.#policy = kind;
     deps.leaders.listen(() => this.#send());
@@ -134,7 +134,8 @@ export class LeaderCalls<Request, Reply> {
     const requests = taken.map(({ request }) => request);
     try {
       const replies = await this.#policy.call(leader, requests);
-      taken.forEach(({ done }, at) => done(must(replies[at], "a request has no reply")));
+      assert(replies.length === taken.length, "a request has no reply");
+      replies.forEach((reply, at) => taken[at]?.done(reply));
     } finally {
       // After an exception, requests without a reply fail at their deadlines.
       this.#calls.set(leader, this.#callsTo(leader) - 1);

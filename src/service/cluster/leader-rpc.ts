@@ -5,7 +5,7 @@ import type { ReadIndexRequest } from "../../core/driver/forwarded-reads.ts";
 import type { ReadDone } from "../../core/driver/read-batches.ts";
 import { isMemberAfterChange } from "../../core/raft/membership.ts";
 import type { ProposalRefusal } from "../../core/raft/message.ts";
-import { asIndex, type NodeId } from "../../core/raft/types.ts";
+import { asIndex, type NodeId, type Position } from "../../core/raft/types.ts";
 import type {
   CallRefused,
   ForwardReply,
@@ -13,9 +13,11 @@ import type {
   MembershipRequest,
   MemberReply,
 } from "../../net/peer/wire/call-schemas.ts";
+import { isRenewal } from "../renewal-commands.ts";
 
 export type LeaderNode = Pick<
   RaftNode<unknown>,
+  | "backlog"
   | "submit"
   | "awaitCommit"
   | "readIndex"
@@ -38,22 +40,29 @@ export interface ForwardedProposals {
  * Rejects a sender that is being removed, which might never learn the outcome. Throws
  * MalformedError if this version cannot apply a command: once committed, that command would stop
  * every node.
+ *
+ * A request without proposals reports that writes are late in the sender's queue.
  */
 export async function acceptForward(
   node: LeaderNode,
   { from, proposals }: ForwardedProposals,
 ): Promise<ForwardReply> {
-  for (const proposal of proposals) validateForwardedCommand(proposal);
+  const isUrgent = proposals.map(validateForwardedCommand).every(isRenewal);
   const { configuration } = node.currentMembers();
   if (!isMemberAfterChange(configuration, from)) return refused(node, "not_leader");
+  if (proposals.length === 0) {
+    node.backlog.onLateWrites(from);
+    return { type: "taken", term: node.status().term, positions: [] };
+  }
   return new Promise((resolve) => {
-    node.submit(proposals, (first) => {
+    const respond = (first: Position | ProposalRefusal): void => {
       if (typeof first === "string") return resolve(refused(node, first));
       const { index, term } = first;
       node.awaitCommit(from, asIndex(index + proposals.length - 1));
       const positions = proposals.map((_, at) => ({ index: asIndex(index + at), term }));
       resolve({ type: "taken", term, positions });
-    });
+    };
+    node.submit(proposals, respond, isUrgent);
   });
 }
 

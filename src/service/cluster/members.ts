@@ -1,7 +1,8 @@
 /** Lists and changes the cluster's members. Works on any node. */
 import { FORMAT_3 } from "../../core/kv/format.ts";
 import type { KvStore } from "../../core/kv/store.ts";
-import type { EntryStatus, CurrentConfiguration, RaftNode } from "../../core/driver/node.ts";
+import type { EntryStatus, RaftNode } from "../../core/driver/node.ts";
+import type { CurrentConfiguration } from "../../core/driver/node-deps.ts";
 import { isChangeApplied, leaveJoint, type MemberChange } from "../../core/raft/change.ts";
 import { isJoint, memberOf } from "../../core/raft/membership.ts";
 import type { ChangeRefusal, ChangeAccepted } from "../../core/raft/reconfigure.ts";

@@ -5,7 +5,7 @@
  */
 import { isOlderCopy } from "../../core/driver/identity.ts";
 import { isRecovering } from "../../core/raft/recovering.ts";
-import type { CurrentConfiguration } from "../../core/driver/node.ts";
+import type { CurrentConfiguration } from "../../core/driver/node-deps.ts";
 import { isJoint, memberOf } from "../../core/raft/membership.ts";
 import type { Identity, Sender } from "../../net/peer/wire/identity.ts";
 

@@ -40,7 +40,8 @@ export function wallClockLogger(
     const unixMs = wallClockAt(now);
     const offset = unixMs - core.clusterTime();
     if (logged.term === core.term && Math.abs(offset - logged.offset) <= DRIFT_MS_MAX) return;
-    const position = raft.propose([timeCommand(unixMs)], now);
+    // The proposal that follows may be urgent, and must not enter the log without this one.
+    const position = raft.propose([timeCommand(unixMs)], now, true);
     if (typeof position !== "string") logged = { term: core.term, offset };
   };
 }

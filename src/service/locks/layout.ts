@@ -7,7 +7,7 @@ import type { KvStore } from "../../core/kv/store.ts";
 import type { PlainCommand } from "../../core/kv/commands/command.ts";
 import type { Compare } from "../../core/kv/commands/compare.ts";
 import { prefixRange } from "../../core/kv/mvcc/query.ts";
-import type { LeaseChoice, Operation } from "../../core/kv/commands/operation.ts";
+import type { LeaseChoice, Operation, Txn } from "../../core/kv/commands/operation.ts";
 import type { SuccessResult } from "../../core/kv/commands/result.ts";
 import type { KeyValue } from "../../core/kv/mvcc/version.ts";
 import { ServiceError } from "../../net/request/errors.ts";
@@ -170,6 +170,15 @@ export function wasLockHeld({ txn }: SuccessResult): boolean {
 
 export function putLockKey(key: Key, owner: string | Uint8Array, lease: LeaseChoice): Operation {
   return { type: "put", key, value: Buffer.from(owner), lease, returnPrevious: false };
+}
+
+/** Whether the transaction only puts an existing key of a lock again, as renewals and claims do. */
+export function isLockRenewal({ compares, success, failure }: Txn): boolean {
+  const [[compare], [put]] = [compares, success];
+  if (put?.type !== "put" || !put.key.startsWith(PREFIX)) return false;
+  const isAlone = compares.length === 1 && success.length === 1 && failure.length === 0;
+  if (!isAlone || compare?.key !== put.key || put.value.length > OWNER_BYTES_MAX) return false;
+  return "number" in compare && compare.relation === "=" && compare.number > 0;
 }
 
 export function deleteLockKey(key: Key) {

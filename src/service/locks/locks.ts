@@ -5,6 +5,7 @@
  * holder.
  */
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
+import type { RenewalRelay } from "../cluster/renewal-relay.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
 import type { KeyValue } from "../../core/kv/mvcc/version.ts";
 import type { KvStore } from "../../core/kv/store.ts";
@@ -42,6 +43,7 @@ export interface LocksDeps extends LockWriterDeps, WaiterLeasesDeps {
   readonly lag: AcquisitionDeps["lag"];
   readonly scheduler: Scheduler;
   readonly readBarrier: ReadBarrier;
+  readonly relay: Pick<RenewalRelay, "renew">;
 }
 
 /** A lock that is held. */
@@ -134,13 +136,24 @@ export class Locks {
 
   /** Renews the lock. Rejects with LOCK_HELD if it is not held with this token. */
   async renew(holding: LockToken, ttlMs: number, call: Call): Promise<HeldLock> {
-    await this.#deps.readBarrier.checkForwarding(call);
+    const { readBarrier, relay } = this.#deps;
+    const { name, token } = holding;
+    await readBarrier.checkForwarding(call);
     const writer = new LockWriter(this.#deps, call);
-    const held = await this.#find(holding, writer);
-    if (held === null) throw notHeld(holding.name);
-    const put = putLockKey(held.key, held.value, { kind: "ttl", ttlMs });
-    if ((await writer.guarded(compareSameCreateRevision(held), put)) !== null) return lockOf(held);
-    throw notHeld(holding.name);
+    const renewed = await relay.renew({
+      target: { type: "lock", name, token, ttlMs },
+      call,
+      caughtUp: readBarrier.waitForReadIndex(writer.deadline()),
+      renewHere: async () => {
+        const held = this.#find(holding, writer);
+        if (held === null) return null;
+        const put = putLockKey(held.key, held.value, { kind: "ttl", ttlMs });
+        const revision = await writer.guarded(compareSameCreateRevision(held), put);
+        return revision === null ? null : { type: "lock", ...lockOf(held) };
+      },
+    });
+    if (renewed === null) throw notHeld(name);
+    return { key: renewed.key as Key, token, owner: renewed.owner };
   }
 
   /**
@@ -162,7 +175,8 @@ export class Locks {
   }
 
   async #release(holding: LockToken, writer: LockWriter): Promise<boolean> {
-    const held = await this.#find(holding, writer);
+    await this.#deps.readBarrier.waitForReadIndex(writer.deadline());
+    const held = this.#find(holding, writer);
     if (held === null) return false;
     return (
       (await writer.guarded(compareSameCreateRevision(held), deleteLockKey(held.key))) !== null
@@ -202,8 +216,8 @@ export class Locks {
     return { holder: { ...lockOf(holder), ...(since !== null && { since }) }, waiting: count - 1 };
   }
 
-  async #find({ name, token }: LockToken, writer: LockWriter): Promise<KeyValue | null> {
-    await this.#deps.readBarrier.waitForReadIndex(writer.deadline());
+  /** This node must have caught up. */
+  #find({ name, token }: LockToken, writer: LockWriter): KeyValue | null {
     writer.authorizeRead(name);
     const { oldest } = this.#queue(name);
     return oldest?.createRevision === token ? oldest : null;

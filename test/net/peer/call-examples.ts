@@ -126,4 +126,23 @@ export const CALL_EXAMPLES = {
   },
   commitIndex: { request: [null], reply: [0, 2 ** 40] },
   catchUp: { request: [null], reply: [true, false] },
+  renew: {
+    request: [
+      [
+        { author: null, client: "", target: { type: "lease", id: 2n ** 64n - 1n } },
+        {
+          author: { user: "caf\xc3\xa9", authRevision: 3, token: "\x00\xff" },
+          client: "127.0.0.1",
+          target: { type: "lock", name: "é/1", token: large, ttlMs: 15_000 },
+        },
+      ],
+    ],
+    reply: [
+      [
+        { type: "lease", ttlMs: 10_000, deadline: large, isTtlLease: false },
+        { type: "lock", key: "locks/a/\xff", owner: "é" },
+      ],
+      [null, null],
+    ],
+  },
 };

@@ -52,7 +52,12 @@ export class Member {
     const config = { ...TIMING, name: id, leaseDrift: null } as unknown as Config;
     const options = { ...raftOptions(config, bootstrap), leaseMs: 0, logBytesMax: 2 ** 30 };
     const isCongested = (peer: NodeId): boolean => this.transport.isCongested(peer);
-    this.raft = new Raft({ ...options, isCongested, random: new Prng(id) }, emptySavedState, now());
+    const probeBacklog = (peer: NodeId) => this.transport.probeBacklog(peer);
+    this.raft = new Raft(
+      { ...options, isCongested, probeBacklog, random: new Prng(id) },
+      emptySavedState,
+      now(),
+    );
     const { transport, onUnreachable } = lab.transport({
       self: identityOf(id),
       limits: transportLimits(TIMING),

@@ -222,6 +222,7 @@ function defaultHandlers(received: Message[]): PeerHandlers {
     catchUp: () => Promise.resolve(true),
     traffic: () => [],
     commitIndex: () => 0,
+    renew: (_sender, renewals) => renewals.map(() => null),
     origin: () => ({ type: "foreign" }),
   };
 }

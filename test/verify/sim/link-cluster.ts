@@ -2,9 +2,10 @@
 import { must } from "../../../src/lib/assert.ts";
 import { ServiceError } from "../../../src/net/request/errors.ts";
 import { raftOptions } from "../../../src/server/config/sizing.ts";
+import { serviceLimits } from "../../../src/service/limits.ts";
 import { Checker } from "./checker.ts";
 import { type LinkShape, SimLinks } from "./links.ts";
-import { ReliableCluster } from "./reliable-cluster.ts";
+import { ReliableCluster, TIMEOUT_MS } from "./reliable-cluster.ts";
 import { leaderOf, type SimNode } from "./sim-node.ts";
 
 export interface LinkClusterOptions {
@@ -32,7 +33,7 @@ export class LinkCluster extends ReliableCluster {
     const config = { heartbeatMs: 100, electionMs, leaseDrift: null };
     const raft = { ...raftOptions(config), logBytesMax: GIB };
     const storage = { snapshotEntries: GIB, snapshotLogBytes: GIB, segmentBytesMax: 100_000 };
-    const limits = { writes: { writesMax: 10_000, bytesMax: GIB }, valueBytesMax: GIB };
+    const limits = { writes: serviceLimits(electionMs, {}, GIB).writes, valueBytesMax: GIB };
     super(seed, { nodes, raft, ...storage }, limits);
     this.network.links = this.links;
     this.checker = new Checker(nodes);
@@ -60,7 +61,7 @@ export class LinkCluster extends ReliableCluster {
     for (const { id } of nodes) this.links.shapes.set(id, shape);
   }
 
-  write(node: SimNode, bytes: number, onEnd = () => {}): void {
+  write(node: SimNode, bytes: number, { onEnd = () => {}, timeoutMs = TIMEOUT_MS } = {}): void {
     const write: Write = { sentAt: this.events.now, isStored: null };
     this.writes.push(write);
     const value = new Uint8Array(bytes);
@@ -73,7 +74,7 @@ export class LinkCluster extends ReliableCluster {
     };
     void this.services
       .serviceOf(node)
-      .write(put, this.call())
+      .write(put, this.call(timeoutMs))
       .then(({ ok }) => (write.isStored = ok), onError)
       .then(onEnd);
   }
@@ -89,6 +90,7 @@ export class LinkCluster extends ReliableCluster {
 
   /** A client that sends its next write when the last one has ended. */
   writeInLoop(bytes: number, node: SimNode): void {
-    this.write(node, bytes, () => this.events.after(1, () => this.writeInLoop(bytes, node)));
+    const onEnd = () => this.events.after(1, () => this.writeInLoop(bytes, node));
+    this.write(node, bytes, { onEnd });
   }
 }

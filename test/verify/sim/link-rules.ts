@@ -3,8 +3,10 @@ import { assert } from "../../../src/lib/assert.ts";
 import { Prng } from "../../support/prng.ts";
 import type { SimResult } from "./cluster.ts";
 import { LinkCluster } from "./link-cluster.ts";
+import { burstOnFastLeader, burstsAmongEquals } from "./burst-rules.ts";
 import { BYTES_PER_MS_AND_MBIT, FAST, type LinkShape } from "./links.ts";
 import { TIMEOUT_MS } from "./reliable-cluster.ts";
+import { renewalsBesideLoad, writesBesideRenewals } from "./renewal-rules.ts";
 import { leaderOf, type SimNode } from "./sim-node.ts";
 
 const MIB = 2 ** 20;
@@ -14,7 +16,18 @@ const OVERLOAD_MS = 110_000;
 
 type StartCluster = () => Promise<LinkCluster>;
 
-const RULES = [slowMinority, equallySlow, slowMinority, singleWrite];
+const RULES = [
+  slowMinority,
+  equallySlow,
+  slowMinority,
+  singleWrite,
+  renewalsBesideLoad,
+  burstOnFastLeader,
+  renewalsBesideLoad,
+  burstsAmongEquals,
+  renewalsBesideLoad,
+  writesBesideRenewals,
+];
 
 /** The number at the end of the seed selects the rule. Rejects if the rule does not hold. */
 export async function runLinkRule(seed: string, lines: string[]): Promise<SimResult> {

@@ -5,6 +5,7 @@
 import type { Transport } from "../../../src/core/driver/interfaces.ts";
 import type { ChunkResponse, SnapshotChunk } from "../../../src/core/driver/incoming-snapshot.ts";
 import type { Message } from "../../../src/core/raft/message.ts";
+import type { LinkBacklog } from "../../../src/core/raft/options.ts";
 import type { NodeId, Term } from "../../../src/core/raft/types.ts";
 import { messageBytes } from "../../../src/net/peer/wire/codec.ts";
 import {
@@ -175,6 +176,13 @@ export class SimNetwork {
 
   isCongested(from: NodeId, to: NodeId): boolean {
     return this.reportsCongestion && (this.links?.backlog(from, to).ms ?? 0) >= CONGESTED_MS;
+  }
+
+  /** Without limited links, the transport knows nothing, and only acknowledgements count. */
+  probeBacklog(from: NodeId, to: NodeId): LinkBacklog {
+    if (this.links === null) return { bytes: Number.POSITIVE_INFINITY, ms: 0 };
+    const { bytes, ms } = this.links.backlog(from, to);
+    return { bytes, ms: this.reportsCongestion ? ms : 0 };
   }
 
   private overtakes(message: Message): boolean {

@@ -66,8 +66,8 @@ export class ReliableCluster {
   protected onEvent(_node: SimNode): void {}
 
   /** All clocks run at the same rate. */
-  call(): Call {
-    return callWithTimeout(TIMEOUT_MS, { now: () => this.events.time });
+  call(timeoutMs = TIMEOUT_MS): Call {
+    return callWithTimeout(timeoutMs, { now: () => this.events.time });
   }
 
   async settle<T>(promise: Promise<T>): Promise<T> {

@@ -203,6 +203,7 @@ export class SimNode {
         bootstrap: this.bootstrap,
         leaseMs,
         isCongested: (peer: NodeId) => deps.network.isCongested(this.id, peer),
+        probeBacklog: (peer: NodeId) => deps.network.probeBacklog(this.id, peer),
       },
       random: new Prng(`${deps.seed}/raft/${this.id}/${generation}`),
       snapshots: {

@@ -87,7 +87,8 @@ export class SimServices {
       leaders,
       clock,
       limits: {
-        writes: { writesMax: 100, bytesMax: 1_000_000 },
+        // With this window, a few concurrent writes wait in the queue.
+        writes: { writesMax: 100, bytesMax: 1_000_000, windowBytesMin: 200 },
         electionMs: this.deps.electionMs,
         callTimeoutMs: 4 * this.deps.electionMs,
         retention: RETENTION,
@@ -156,7 +157,13 @@ export class SimServices {
     return {
       status: () => node.status(),
       clusterTime: () => node.clusterTime(),
-      submit: (data, taken) => node.submit(data, this.settles(taken)),
+      backlog: {
+        deliveredIndex: () => node.backlog.deliveredIndex(),
+        onLateWrites: (member) => {
+          if (this.deps.network.reportsCongestion) node.backlog.onLateWrites(member);
+        },
+      },
+      submit: (data, taken, isUrgent) => node.submit(data, this.settles(taken), isUrgent),
       whenApplied: (position, done) =>
         node.whenApplied(
           position,
@@ -221,6 +228,10 @@ export class SimServices {
         ),
       commitIndex: (peer, _request, timeoutMs) =>
         call(peer, timeoutMs, async (asked) => asked.status().committed),
+      renew: (peer, renewals, timeoutMs) =>
+        call(peer, timeoutMs, () =>
+          this.serviceOf(this.nodes.get(peer)).renewalRelay.accept(renewals),
+        ),
       catchUp: () => Promise.reject(new Error("simulated clients never change permissions")),
       digest: (peer, request, timeoutMs) =>
         call(peer, timeoutMs, (_asked, consistencyCheck) => consistencyCheck.respond(request)),

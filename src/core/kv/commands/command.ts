@@ -284,9 +284,11 @@ export function decodeCommand(bytes: Uint8Array): Command {
   return command;
 }
 
-/** Validates a command forwarded by a peer before it enters the log. Throws MalformedError. */
-export function validateForwardedCommand(bytes: Uint8Array): void {
-  mustPass(validateCommand(decodeCommand(bytes)));
+/** Validates and returns a command that a peer has forwarded for the log. Throws MalformedError. */
+export function validateForwardedCommand(bytes: Uint8Array): Command {
+  const command = decodeCommand(bytes);
+  mustPass(validateCommand(command));
+  return command;
 }
 
 /** Reads only the type of a command; for `as`, that of the inner one. Throws MalformedError. */

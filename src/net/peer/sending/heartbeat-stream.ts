@@ -26,8 +26,8 @@ export interface HeartbeatStreamOptions extends OvertakingLimits {
   encode(messages: readonly Message[]): Uint8Array;
 }
 
-/** The main stream has a backlog from this size, which takes 130 ms at 1 Mbit/s. */
-export const BACKLOG_BYTES = 16 * KIB;
+/** The main stream has a backlog from this size. Four that share 1 Mbit/s need 260 ms for it. */
+export const BACKLOG_BYTES = 8 * KIB;
 /** This stream is needed when queues are long, and a new one is then slow to open. */
 const TIMEOUT_FACTOR = 3;
 const URGENT_TYPES: ReadonlySet<Message["type"]> = new Set([

@@ -4,6 +4,7 @@
  */
 import type { Dispatcher } from "undici";
 import type { Message } from "../../../core/raft/message.ts";
+import type { LinkBacklog } from "../../../core/raft/options.ts";
 import { Backoff, type BackoffOptions } from "./backoff.ts";
 import { encodeMessages } from "../wire/codec.ts";
 import { HeartbeatStream, type OvertakingLimits } from "./heartbeat-stream.ts";
@@ -96,6 +97,12 @@ export class MessageSender {
     const { hasFailed } = this.#backoff;
     this.#backoff.reset();
     return hasFailed;
+  }
+
+  /** Returns null without an open stream, because nothing is then known to arrive. */
+  probeBacklog(): LinkBacklog | null {
+    const backlog = this.#options.link.openStream?.probeBacklog();
+    return backlog === undefined ? null : { ...backlog, bytes: backlog.bytes + this.#outbox.bytes };
   }
 
   stats(): MessageStats {

@@ -28,6 +28,10 @@ export class Outbox {
     return this.#queue.length;
   }
 
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   /** The total number of messages dropped because the queue was full. */
   get dropped(): number {
     return this.#dropped;

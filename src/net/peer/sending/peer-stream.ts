@@ -11,6 +11,7 @@
  */
 import type { Duplex } from "node:stream";
 import { MalformedError } from "../../../lib/bytes.ts";
+import type { LinkBacklog } from "../../../core/raft/options.ts";
 import type { Histogram } from "../../../lib/histogram.ts";
 import { TransientMap } from "../../../lib/transient-map.ts";
 import {
@@ -22,7 +23,14 @@ import {
   writeFrame,
 } from "../wire/frames.ts";
 import { PostError } from "./post.ts";
-import { HANDLED, MESSAGES_FRAME, PING, PROGRESS, REFUSED } from "../wire/protocol.ts";
+import {
+  HANDLED,
+  MESSAGES_FRAME,
+  PING,
+  PROGRESS,
+  PROGRESS_BYTES_MIN,
+  REFUSED,
+} from "../wire/protocol.ts";
 
 export interface PeerStreamOptions {
   readonly socket: Duplex;
@@ -76,8 +84,8 @@ export class PeerStream {
   #pinged = 0;
   #read = 0;
   #pingedAt = Number.NEGATIVE_INFINITY;
-  /** The pings that await their response. */
-  #pendingPings = 0;
+  /** When the pings that await their response were sent, in order. */
+  readonly #pendingPings: number[] = [];
   /** Set while a sender waits for room in the window. */
   #window: PromiseWithResolvers<void> | null = null;
   /** Whether this node is closing the stream. */
@@ -118,7 +126,16 @@ export class PeerStream {
 
   /** Whether the window is full, or a ping has not reached the peer before the next was sent. */
   get isCongested(): boolean {
-    return this.#window !== null || this.#pendingPings > 1;
+    return this.#window !== null || this.#pendingPings.length > 1;
+  }
+
+  /** Returns the current backlog. Unless a ping is on its way, sends one to learn when it ends. */
+  probeBacklog(): LinkBacklog {
+    const bytes = this.unreadBytes;
+    const [oldestPingAt] = this.#pendingPings;
+    if (oldestPingAt !== undefined) return { bytes, ms: performance.now() - oldestPingAt };
+    if (bytes >= PROGRESS_BYTES_MIN) void this.ping();
+    return { bytes, ms: 0 };
   }
 
   /** Sends messages. Returns null if more can be sent, or else a promise to wait for first. */
@@ -153,10 +170,10 @@ export class PeerStream {
     const end = this.#written;
     this.#pinged = end;
     this.#pingedAt = sentAt;
-    this.#pendingPings += 1;
+    this.#pendingPings.push(sentAt);
     try {
       await response;
-      this.#pendingPings -= 1;
+      this.#pendingPings.shift();
       this.#onProgress(end);
       const now = performance.now();
       roundTrips?.observe(now, now - sentAt);

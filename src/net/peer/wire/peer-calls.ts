@@ -11,6 +11,7 @@ import {
   MESSAGES_FRAME,
   SNAPSHOT_CHUNK_BYTES_MAX,
 } from "./protocol.ts";
+import { renewalReply, renewalRequest } from "./renewal-schemas.ts";
 import { reportReply } from "./report-codec.ts";
 import { copiedBytes, type ChecksummedCodec, checksummed, index, text, tuple } from "./wire.ts";
 
@@ -182,6 +183,16 @@ export const PEER_CALLS = {
     bytesMax: KIB,
     request: nothing,
     reply: checksummed(tuple(index)),
+  }),
+  /** Asks the leader to renew leases and locks. Releases before 0.12.0 lack this call. */
+  renew: call({
+    path: "/raft/v1/renew",
+    bytesMax: 4_096 * KIB, // Includes a user and a lock's name for each renewal.
+    request: checksummed(renewalRequest),
+    reply: checksummed(renewalReply),
+    fits: (request, reply) =>
+      reply.length === request.length &&
+      reply.every((renewed, at) => renewed === null || renewed.type === request[at]?.target.type),
   }),
 } as const;
 
