@@ -2,6 +2,7 @@
 import type { DescMethod } from "@bufbuild/protobuf";
 import type { AuthInfo } from "../../core/kv/auth/users.ts";
 import type { AuthRequest } from "../../service/auth/credentials.ts";
+import type { Actor } from "../../service/auth/permissions.ts";
 import type { Gate } from "../../service/gate.ts";
 import { ServiceError } from "../../net/request/errors.ts";
 import { TIMEOUT_DEFAULT_MS } from "../../net/request/limits.ts";
@@ -27,6 +28,14 @@ const IGNORES_CREDENTIALS: ReadonlySet<DescMethod> = new Set([
 const ANONYMOUS: ReadonlySet<DescMethod> = new Set([Auth.method.authStatus, Watch.method.watch]);
 /** These methods can block indefinitely. */
 const BLOCKING: ReadonlySet<DescMethod> = new Set([Lock.method.lock, Election.method.campaign]);
+
+/**
+ * A refused message would end its stream, and etcd's Go client then gives up its watches and leases.
+ * It does the same if the sign-in that precedes each of its streams is refused.
+ */
+function waitsForRateLimit(method: DescMethod): boolean {
+  return method.methodKind === "bidi_streaming" || method === Auth.method.authenticate;
+}
 
 export class CallAccess {
   readonly #gate: Gate;
@@ -100,13 +109,29 @@ export class CallAccess {
     permissions.authorize({ author, client: request.client }, "user");
   }
 
-  /** Charges a request to the client's rate limit. Throws if the limit is exceeded. */
-  chargeRateLimit(method: DescMethod, request: AuthRequest, bytes: number): void {
-    const { client } = request;
+  /** Delays a request that the rate limit must not refuse. Returns null if it need not wait. */
+  waitForRateLimit(
+    method: DescMethod,
+    request: AuthRequest,
+    scope: RequestScope,
+  ): Promise<void> | null {
     const limit = this.#gate.service?.requestLimit ?? null;
-    // The handler rejects expired credentials itself, so that the other watches on the stream
-    // continue.
-    limit?.take({ author: this.#cachedAuthInfo(method, request) ?? null, client }, bytes);
+    if (limit === null || !waitsForRateLimit(method)) return null;
+    return limit.takeInTurn(this.#actorOf(method, request), scope);
+  }
+
+  /** Charges a request to the client's rate limit. Throws if the limit refuses it. */
+  chargeRateLimit(method: DescMethod, request: AuthRequest, bytes: number): void {
+    const limit = this.#gate.service?.requestLimit ?? null;
+    if (limit === null) return;
+    const actor = this.#actorOf(method, request);
+    if (waitsForRateLimit(method)) limit.addBytes(actor, bytes);
+    else limit.take(actor, bytes);
+  }
+
+  /** The handler rejects expired credentials itself, so that other watches of a stream continue. */
+  #actorOf(method: DescMethod, request: AuthRequest): Actor {
+    return { author: this.#cachedAuthInfo(method, request) ?? null, client: request.client };
   }
 
   /**

@@ -229,6 +229,11 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     this.#inbound.end();
   }
 
+  waitForTurn(): Promise<void> | null {
+    const { access, served } = this.#target;
+    return access.waitForRateLimit(served.method, this.#authRequest, this.scope);
+  }
+
   decode(bytes: Uint8Array): unknown {
     const { access, served, format, requests } = this.#target;
     const { method } = served;

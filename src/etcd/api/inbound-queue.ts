@@ -20,6 +20,8 @@ export interface QueueOwner {
   readonly isOver: boolean;
   /** Restarts the call's timeout. */
   renewDeadline(): void;
+  /** Waits until the rate limit allows the next request. Returns null if it does so now. */
+  waitForTurn(): Promise<void> | null;
   /** Decodes and admits a request. Throws if it is invalid or refused. */
   decode(bytes: Uint8Array): unknown;
   fail(error: unknown): void;
@@ -38,7 +40,10 @@ type InputState = "empty" | "open" | "ended";
  */
 type LargeRequestState = "none" | "reserving" | "receiving" | "arrivedEarly";
 
-/** Delivery is `blocked` while the first request waits for memory, a slice or earlier requests. */
+/**
+ * Delivery is `blocked` while the first request waits for earlier requests, the rate limit, memory
+ * or a slice.
+ */
 type DeliveryState = "noHandler" | "ready" | "blocked";
 
 export class InboundQueue {
@@ -54,6 +59,8 @@ export class InboundQueue {
   #largeRequest: LargeRequestState = "none";
   #delivery: DeliveryState = "noHandler";
   #isPaused = false;
+  /** Whether the first request has already asked the rate limit for its turn. */
+  #hasAskedForTurn = false;
   /** The size of the queued requests that no reservation covers. */
   #queuedBytes = 0;
   #transportBytes = 0;
@@ -189,6 +196,11 @@ export class InboundQueue {
     if (this.#isStream && scope.response.isFull) {
       return this.#blockUntil(() => scope.response.drained());
     }
+    if (!this.#hasAskedForTurn) {
+      this.#hasAskedForTurn = true;
+      const turn = this.#owner.waitForTurn();
+      if (turn !== null) return this.#blockUntil(() => turn);
+    }
     const isInline =
       length <= INLINE_WORK_BYTES && (!this.#isStream || scope.layer.scheduler.hasTime());
     if (isInline && next instanceof Uint8Array) return this.#deliver(next);
@@ -213,6 +225,7 @@ export class InboundQueue {
   /** Removes the first request from the queue. `bytes` is that request, decompressed. */
   #deliver(bytes: Uint8Array): void {
     const queued = this.#queue.shift();
+    this.#hasAskedForTurn = false;
     if (queued === undefined || this.#owner.isOver) return;
     const message = this.#owner.decode(bytes);
     this.#owner.scope.run(() => this.#handle(message));

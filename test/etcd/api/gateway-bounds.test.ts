@@ -58,13 +58,6 @@ test("a body may have a BOM, and invalid UTF-8 is refused", async () => {
   expect(await statusOf(Buffer.from('{"name":"grüße"}', "latin1"))).toBe(400);
 });
 
-test("each stream message counts toward the rate limit", async () => {
-  const site = await started({ limits: { requestsPerSecond: 10 } });
-  const renewals = (length: number) => Array.from({ length }, () => ({ ID: 1 }));
-  expect((await post(site, "lease/keepalive", renewals(5))).statusCode).toBe(200);
-  expect((await post(site, "lease/keepalive", renewals(100))).statusCode).toBe(429);
-});
-
 test("a single-request method handles only the first object in the body", async () => {
   const site = await started();
   await site.service.write(putOf("e/1", "leader"), within(60_000));

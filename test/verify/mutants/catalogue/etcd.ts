@@ -117,12 +117,12 @@ export const etcd: readonly Mutation[] = [
     breaks: "A hundred messages in one gateway body count as one request.",
     edits: [
       {
-        file: "src/etcd/api/call.ts",
-        from: "    access.chargeRateLimit(method,",
-        to: "    if (!this.isServing) access.chargeRateLimit(method,",
+        file: "src/etcd/api/inbound-queue.ts",
+        from: "    this.#hasAskedForTurn = false;\n",
+        to: "",
       },
     ],
-    tests: ["test/etcd/api/gateway-bounds.test.ts"],
+    tests: ["test/etcd/api/rate-limit.test.ts"],
   },
   {
     id: "B8-gateway-begins-every-message",
