@@ -3,7 +3,9 @@ import { readStore } from "../backup/reading/read-store.ts";
 import type { Usage } from "../client/index.ts";
 import { keyFromBytes } from "../core/kv/mvcc/key.ts";
 import { runToCompletion } from "../core/kv/mvcc/range.ts";
+import { NO_QUOTA } from "../core/kv/state.ts";
 import { byteStringToBytes } from "../lib/bytes.ts";
+import type { UsedSpace } from "./du-space.ts";
 import { valueToJson } from "./output.ts";
 import { warn } from "./session.ts";
 
@@ -12,7 +14,7 @@ export async function usageOfFile(
   file: string,
   identityFile: string | undefined,
   query: { readonly prefix: string; readonly depth: number; readonly limit: number },
-): Promise<Usage> {
+): Promise<{ readonly usage: Usage; readonly space: UsedSpace }> {
   const { store } = await readStore(file, undefined, { identityFile, onWarning: warn });
   const prefix = keyFromBytes(Buffer.from(query.prefix));
   const report = runToCompletion(store.readUsage({ ...query, prefix }));
@@ -20,5 +22,9 @@ export async function usageOfFile(
     const { value, encoding } = valueToJson(byteStringToBytes(child.prefix));
     return { ...child, prefix: value, keyEncoding: encoding };
   });
-  return { ...report, revision: store.revision, children };
+  const { usedBytes: used, usedParts, quota } = store;
+  return {
+    usage: { ...report, revision: store.revision, children },
+    space: { used, used_by: usedParts, quota: quota === NO_QUOTA ? null : quota.bytes },
+  };
 }

@@ -1,6 +1,6 @@
 /** Warns the operator when memory or disk space runs out. */
 import type { Jobs } from "../lib/jobs.nodejs.ts";
-import type { KvService } from "../service/kv-service.ts";
+import type { KvService, StoreStatus } from "../service/kv-service.ts";
 import { type ChildUsage, totalOf } from "../core/kv/mvcc/usage.ts";
 import { quotedName } from "../service/auth/names.ts";
 import { isQuotaNearlyFull, spaceWarning } from "../service/cluster/space-warning.ts";
@@ -11,6 +11,8 @@ import { throttled } from "./process/throttle.ts";
 
 /** The minimum interval between two warnings. */
 const WARNING_INTERVAL_MS = 60_000;
+/** A key with a TTL takes a larger share than this of what it counts together with its lease. */
+const KEYS_SHARE_MIN = 0.1;
 const MIB = 1024 * 1024;
 
 export interface WatchedSpace {
@@ -35,8 +37,8 @@ export function watchSpace(
   const warn = (line: string) => log.warn(line);
   // Throttle separately, so that a cluster warning never delays a warning about the local disk.
   const warnOfNode = throttled(warn, WARNING_INTERVAL_MS);
-  const warnOfCluster = throttled((line: string, isQuota: boolean) => {
-    if (!isQuota) return warn(line);
+  const warnOfCluster = throttled((line: string, namesPrefixes: boolean) => {
+    if (!namesPrefixes) return warn(line);
     // Only the log gets key names, because the same warning is also in the public health checks.
     void service.space.largest().then((largest) => warn(line + largestMessage(largest)));
   }, WARNING_INTERVAL_MS);
@@ -55,8 +57,13 @@ export function watchSpace(
     if (isLow) return warnOfNode(lowDiskWarning(headroom));
     const status = service.storeStatus();
     const line = spaceWarning(status);
-    if (line !== null) warnOfCluster(line, isQuotaNearlyFull(status));
+    if (line !== null) warnOfCluster(line, isQuotaNearlyFull(status) && doKeysMatter(status));
   });
+}
+
+/** Whether deleting a prefix could free a useful part of the quota. */
+function doKeysMatter({ usedBytes, usedParts: { keys, history } }: StoreStatus): boolean {
+  return keys + history >= usedBytes * KEYS_SHARE_MIN;
 }
 
 function largestMessage(largest: readonly ChildUsage[]): string {

@@ -107,7 +107,7 @@ export interface ScrubStatus {
   readonly damages: number;
 }
 
-export interface StoreStatus extends StoreTotals {
+export interface StoreStatus extends StoreTotals, Pick<KvStore, "usedParts"> {
   readonly compactRevision: number;
   /** The previous compaction revision, which can differ between nodes. */
   readonly compactedBefore: number;
@@ -446,6 +446,7 @@ export class KvService {
       historyBytes: store.historyBytes,
       leases: store.leases.size,
       usedBytes: store.usedBytes,
+      usedParts: store.usedParts,
       quota: store.quota,
       commands: store.commands,
       digest: store.digest,

@@ -2,6 +2,7 @@
 import { type Command, Option } from "commander";
 import type { NamedPrefix, Usage } from "../../client/index.ts";
 import { integerParser } from "../argument-parsers.ts";
+import { explainSpace, spaceOfCluster } from "../du-space.ts";
 import { identityOption } from "../global-options.ts";
 import { checkArguments } from "../input.ts";
 import { runOffline } from "../offline-command.ts";
@@ -36,16 +37,20 @@ export function addDuCommand(program: Command): void {
     "quorate du /registry/ --depth 2 --file etcd-snapshot.db",
   ).action((given: string | undefined, { depth, file, identity, ...flags }: Flags) => {
     const query = { prefix: given ?? "", depth, limit: CHILDREN_MAX };
+    const isOverview = ({ format }: Output): boolean => query.prefix === "" && format === "table";
     if (file === undefined) {
-      return withSession(flags, "read", async ({ client, output }) => {
+      return withSession(flags, "read", async ({ client, caller, output }) => {
         printUsage(await client.usage(query), output);
+        explainSpace(await spaceOfCluster(caller), isOverview(output));
       });
     }
     return runOffline(flags, async (output) => {
       checkArguments();
       // Imported here, as the other commands start faster without it.
       const { usageOfFile } = await import("../du-file.ts");
-      printUsage(await usageOfFile(file, identity, query), output);
+      const { usage, space } = await usageOfFile(file, identity, query);
+      printUsage(usage, output);
+      explainSpace(space, isOverview(output));
     });
   });
 }

@@ -18,6 +18,7 @@ import { TABLE_BYTES_MAX } from "./idempotency.ts";
 import { FIXED_RULES, rulesOfFormat } from "./rules.ts";
 import { VERSION_BYTES, versionBytes } from "./mvcc/version.ts";
 import { type ReplicatedState, rulesOf } from "./state.ts";
+import type { UsedParts } from "./used-parts.ts";
 
 /** The usage that counts against the quota: memory, or etcd's file size with `countsLikeEtcd`. */
 export function usedBytes({ keyspace, leases, users, quota, format }: ReplicatedState): number {
@@ -28,6 +29,19 @@ export function usedBytes({ keyspace, leases, users, quota, format }: Replicated
   if (!quota.countsLikeEtcd) return memory;
   const versions = keyspace.liveKeys + (quota.keepsHistory ? keyspace.compactableVersions : 0);
   return etcdEquivalentBytes(memory, { versions, leases: leases.size });
+}
+
+/** Divides `usedBytes` by the kind of data. It serves only reports, and no command. */
+export function usedParts({ keyspace, leases, users, quota, format }: ReplicatedState): UsedParts {
+  const counted = (bytes: number, versions: number, leaseCount: number): number =>
+    quota.countsLikeEtcd ? etcdEquivalentBytes(bytes, { versions, leases: leaseCount }) : bytes;
+  const { compactableBytes, compactableVersions } = keyspace;
+  return {
+    keys: counted(keyspace.liveBytes, keyspace.liveKeys, 0),
+    history: quota.keepsHistory ? counted(compactableBytes, compactableVersions, 0) : 0,
+    leases: counted(leases.size * FIXED_RULES.leaseBytes, 0, leases.size),
+    users: rulesOfFormat(format).countsUsers ? users.bytes : 0,
+  };
 }
 
 /** Replaces the memory overhead of versions and leases by their overhead in etcd's database. */

@@ -27,7 +27,8 @@ import {
   type IncrementalRead,
   unchangedUntil,
 } from "./mvcc/range.ts";
-import { hasAmpleSpace, hasRoom, trimHistory, usedBytes } from "./quota.ts";
+import { hasAmpleSpace, hasRoom, trimHistory, usedBytes, usedParts } from "./quota.ts";
+import type { UsedParts } from "./used-parts.ts";
 import { NO_QUOTA, rulesOf, type ReplicatedState } from "./state.ts";
 import { IdempotencyTable } from "./idempotency.ts";
 import { type KvResult, resultBytes } from "./commands/result.ts";
@@ -200,6 +201,10 @@ export class KvStore {
 
   get usedBytes(): number {
     return usedBytes(this.state);
+  }
+
+  get usedParts(): UsedParts {
+    return usedParts(this.state);
   }
 
   /** Whether the command would currently pass the quota check. Idempotent replays always do. */

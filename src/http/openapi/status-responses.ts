@@ -23,7 +23,16 @@ export const status = component("Status", "The status of the node.", {
   history_bytes: count,
   history_since: historySince,
   space: z.strictObject({
-    used: count.describe("used by keys, history, leases and idempotency keys"),
+    used: count.describe("the bytes that count towards the quota"),
+    used_by: z
+      .strictObject({
+        keys: count,
+        history: count.describe("0 unless the history counts towards the quota"),
+        leases: count.describe("including the TTLs of keys"),
+        users: count.describe("users, roles and tokens"),
+      })
+      .optional()
+      .describe("the parts of used; absent before release 0.12.0"),
     quota: count.nullable().describe("the quota; null if not yet known"),
     disk_low: z.boolean().describe("no majority has enough disk space"),
   }),

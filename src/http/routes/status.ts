@@ -108,6 +108,7 @@ function statusOf(service: KvService, about: NodeInfo) {
     history_since: serializeTime(store.historySince),
     space: {
       used: store.usedBytes,
+      used_by: store.usedParts,
       quota: store.quota === NO_QUOTA ? null : store.quota.bytes,
       disk_low: store.quota.isDiskLow,
     },
