@@ -11,6 +11,8 @@ export interface UsedParts {
   readonly users: number;
 }
 
+const PARTS: readonly (keyof UsedParts)[] = ["keys", "history", "leases", "users"];
+
 const NAMES: Readonly<Record<keyof UsedParts, string>> = {
   keys: "keys",
   history: "history",
@@ -30,6 +32,5 @@ export function describeParts(parts: UsedParts, formatBytes: (bytes: number) => 
 }
 
 function partsBySize(parts: UsedParts): (keyof UsedParts)[] {
-  const all = Object.keys(NAMES) as (keyof UsedParts)[];
-  return all.filter((part) => parts[part] > 0).sort((a, b) => parts[b] - parts[a]);
+  return PARTS.filter((part) => parts[part] > 0).sort((a, b) => parts[b] - parts[a]);
 }
