@@ -20,6 +20,15 @@ tests:
       - { series: 'quorate_backup_last_success_timestamp_seconds{job="quorate",instance="n2"}', values: "0x80" }
       - { series: 'quorate_certificate_end_timestamp_seconds{job="quorate"}', values: "9e9x80" }
       - { series: 'quorate_disk_damages_total{job="quorate"}', values: "0x80" }
+      - { series: 'quorate_backup_log_lag_seconds{job="quorate",instance="n1"}', values: "5x80" }
+      - series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="quorate",instance="n1",le="0.128"}'
+        values: "0+90000x80"
+      - series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="quorate",instance="n1",le="0.256"}'
+        values: "0+90000x80"
+      - series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="quorate",instance="n1",le="0.512"}'
+        values: "0+90000x80"
+      - series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="quorate",instance="n1",le="+Inf"}'
+        values: "0+90000x80"
     alert_rule_test:
       - { eval_time: 20m, alertname: QuorateNoLeader }
       - { eval_time: 20m, alertname: QuorateMemberDown }
@@ -32,6 +41,7 @@ tests:
       - { eval_time: 20m, alertname: QuoratePrefixNearlyFull }
       - { eval_time: 20m, alertname: QuorateBackupTooOld }
       - { eval_time: 20m, alertname: QuorateBackupMissing }
+      - { eval_time: 20m, alertname: QuorateArchiveLags }
       - { eval_time: 20m, alertname: QuorateCertificateEnds }
       - { eval_time: 20m, alertname: QuorateDamageFound }
 
@@ -117,3 +127,25 @@ tests:
         exp_samples:
           - { labels: '{alertname="QuorateNoLeader"}', value: 1 }
           - { labels: '{alertname="QuorateMemberDown"}', value: 1 }
+
+  - name: the nodes respond, but wait at their start
+    interval: 15s
+    input_series:
+      - { series: 'up{job="quorate",instance="n1"}', values: "1x80" }
+      - { series: 'etcd_server_has_leader{job="quorate",instance="n1"}', values: "1x20 stale" }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="QuorateNoLeader"}', value: 1 }
+
+  - name: service discovery no longer finds the nodes
+    interval: 15s
+    input_series:
+      - { series: 'up{job="quorate",instance="n1"}', values: "1x20 stale" }
+      - { series: 'etcd_server_has_leader{job="quorate",instance="n1"}', values: "1x20 stale" }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="QuorateNoLeader"}', value: 1 }

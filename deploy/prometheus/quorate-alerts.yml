@@ -1,13 +1,16 @@
-# Alerting rules for Quorate. See docs/MONITORING.md for details.
+# Alerting rules for Quorate. Each cluster needs a job of its own. See docs/MONITORING.md for details.
 groups:
   - name: quorate
     rules:
+      # A node without the metric counts as having no leader, for an hour after its last scrape.
       - alert: QuorateNoLeader
-        expr: max by (job) (etcd_server_has_leader{job=~"quorate.*"}) == 0 or absent(etcd_server_has_leader{job=~"quorate.*"})
+        expr: >-
+          max by (job) (etcd_server_has_leader{job=~"quorate.*"} or 0 * max_over_time(up{job=~"quorate.*"}[1h])) == 0
+          or absent(etcd_server_has_leader{job=~"quorate.*"} or max_over_time(up{job=~"quorate.*"}[1h]))
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: The Quorate cluster has no leader, so writes are blocked.
+          summary: The cluster {{ or $labels.job "of Quorate" }} has no leader, so writes are blocked.
           description: Start the nodes that are down. A majority of voters must run and reach each other.
 
       - alert: QuorateMemberDown
@@ -15,7 +18,7 @@ groups:
         for: 30s
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} is down."
+          summary: "{{ $labels.instance }} of {{ $labels.job }} is down."
           description: Restart it. If its disk is lost, start it with an empty data directory and --join.
 
       - alert: QuorateMemberSilent
@@ -23,7 +26,7 @@ groups:
         for: 30s
         labels: { severity: warning }
         annotations:
-          summary: The leader has had no contact with {{ $labels.member }} for {{ $value | humanizeDuration }}.
+          summary: The leader of {{ $labels.job }} has had no contact with {{ $labels.member }} for {{ $value | humanizeDuration }}.
           description: Check that it is running, and that the leader can reach its --peer-url.
 
       - alert: QuorateLagGrows
@@ -33,17 +36,17 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.member }} is {{ $value }} entries behind, and its lag is growing."
+          summary: "{{ $labels.member }} of {{ $labels.job }} is {{ $value }} entries behind, and its lag is growing."
           description: Its disk, CPU or network is too slow for the write rate.
 
       - alert: QuorateSlowDisk
         expr: >-
           histogram_quantile(0.99,
-          sum by (instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~"quorate.*"}[5m]))) > 0.25
+          sum by (job, instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~"quorate.*"}[5m]))) > 0.25
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Writes to the disk of {{ $labels.instance }} take {{ $value | humanizeDuration }}."
+          summary: "Writes to the disk of {{ $labels.instance }} in {{ $labels.job }} take {{ $value | humanizeDuration }}."
           description: Give the node a dedicated disk. A leader with a slow disk slows all writes.
 
       - alert: QuorateManyElections
@@ -51,7 +54,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: There were {{ $value | printf "%.0f" }} leader changes in 15 minutes.
+          summary: The cluster {{ $labels.job }} had {{ $value | printf "%.0f" }} leader changes in 15 minutes.
           description: Look for slow disks, overloaded machines and packet loss, or raise --election-ms.
 
       - alert: QuorateDiskNearlyFull
@@ -59,7 +62,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value | humanize1024 }}B are free on the disk of {{ $labels.instance }}."
+          summary: "{{ $value | humanize1024 }}B are free on the disk of {{ $labels.instance }} in {{ $labels.job }}."
           description: Free some space. The cluster refuses writes unless a majority has quorate_disk_needed_bytes.
 
       - alert: QuorateDataNearlyFull
@@ -69,15 +72,15 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: Keys use {{ $value | humanize1024 }}B, over 90 % of the quota.
-          description: Delete keys, or raise --quota-bytes on all nodes.
+          summary: The cluster {{ $labels.job }} uses {{ $value | humanize1024 }}B, over 90 % of its quota.
+          description: Find what fills it with quorate du, then delete that or raise --quota-bytes on all nodes.
 
       - alert: QuoratePrefixNearlyFull
         expr: max by (job) (quorate_prefix_quota_used_ratio{job=~"quorate.*"}) > 0.8
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: A prefix uses {{ $value | humanizePercentage }} of its quota.
+          summary: A prefix in {{ $labels.job }} uses {{ $value | humanizePercentage }} of its quota.
           description: Find it with quorate quota list, then delete keys or raise its quota.
 
       - alert: QuorateBackupTooOld
@@ -85,7 +88,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The newest backup is {{ $value | humanizeDuration }} old.
+          summary: The newest backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old.
           description: Check the nodes' logs for backup errors.
 
       - alert: QuorateBackupMissing
@@ -93,7 +96,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: Backups are scheduled, but no node has made or found one.
+          summary: Backups of {{ $labels.job }} are scheduled, but no node has made or found one.
           description: Check the nodes' logs for backup errors.
 
       # Nodes that are cut off see no new writes, so only those with a leader count.
@@ -102,7 +105,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: The writes of the last {{ $value | humanizeDuration }} cannot be restored.
+          summary: The writes to {{ $labels.job }} of the last {{ $value | humanizeDuration }} cannot be restored.
           description: >-
             Check the nodes' logs for backup errors. If all nodes have restarted while the
             location is down, this age is only an upper bound.
@@ -113,13 +116,13 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: >-
-            A certificate or CA of {{ $labels.instance }} for {{ $labels.port }} expires in
-            {{ $value | humanizeDuration }}.
+            A certificate or CA of {{ $labels.instance }} in {{ $labels.job }} for {{ $labels.port }}
+            expires in {{ $value | humanizeDuration }}.
           description: Replace the file, which the node's log names. The node reloads it automatically.
 
       - alert: QuorateDamageFound
         expr: increase(quorate_disk_damages_total{job=~"quorate.*"}[1h]) > 0
         labels: { severity: warning }
         annotations:
-          summary: A file on {{ $labels.instance }} was damaged on disk, and is being rewritten.
+          summary: A file on {{ $labels.instance }} in {{ $labels.job }} was damaged on disk, and is being rewritten.
           description: Nothing is lost, but the disk may be failing.
