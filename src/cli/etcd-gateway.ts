@@ -1,18 +1,18 @@
 /** A client for the etcd v3 JSON gateway, which etcd and Quorate both serve. Bytes are base64. */
 import { Buffer } from "node:buffer";
 import { json, text as readText } from "node:stream/consumers";
-import { interceptors } from "undici";
 import { textToByteString } from "../lib/buffer.nodejs.ts";
 import type { CallerOptions, CallOptions } from "../client/caller.ts";
 import { type Endpoint, parseEndpoint } from "../client/endpoint.ts";
 import { QuorateError } from "../client/error.ts";
-import { HttpClient, type UncheckedResponse } from "../client/http-client.ts";
+import type { UncheckedResponse } from "../client/http-client.ts";
 import type { TlsOptions } from "../client/index.ts";
 import { LinkedController } from "../client/linked-controller.ts";
 import { pause } from "../client/retries.ts";
 import { endOfPrefix } from "../lib/bytes.ts";
 import { printable } from "../lib/text.ts";
 import { CommandError, EXIT } from "./exit.ts";
+import { GatewayHttp } from "./gateway-http.ts";
 import { tlsAdvice } from "./tls-flags.ts";
 
 /** A key-value pair in the gateway's JSON. Integers are strings, and zero values are omitted. */
@@ -78,8 +78,6 @@ interface Exchange {
 const STATUS_OK = 200;
 /** The maximum number of attempts per request. Endpoints are tried in rotation. */
 const ATTEMPTS = 20;
-/** A proxy in front of the gateway may redirect. The limit is that of `fetch`. */
-const REDIRECTS = { maxRedirections: 20 } as const;
 const RETRY_DELAY_MS = 250;
 /** The minimum timeout of an attempt. Normally the endpoints share the remaining time. */
 const ATTEMPT_MIN_MS = 1_000;
@@ -94,7 +92,7 @@ export function createGatewayClient(access: CallerOptions): EtcdGateway {
 
 export class EtcdGateway {
   readonly #endpoints: readonly Endpoint[];
-  readonly #http: HttpClient;
+  readonly #http: GatewayHttp;
   readonly #timeoutMs: number;
   /** The endpoint that responded last, where the next request starts. */
   #current = 0;
@@ -106,7 +104,7 @@ export class EtcdGateway {
   ) {
     this.#endpoints = endpoints;
     this.#timeoutMs = timeoutMs;
-    this.#http = new HttpClient(tls, timeoutMs, interceptors.redirect(REDIRECTS));
+    this.#http = new GatewayHttp(tls);
   }
 
   /**
@@ -207,7 +205,7 @@ export class EtcdGateway {
     { body, attempt, signal }: { body: Body; attempt: number; signal: AbortSignal },
   ): Promise<UncheckedResponse> {
     const request = { method: "POST", path: `/v3/${path}`, json: body } as const;
-    return this.#http.openUnchecked(this.#endpointFor(attempt), request, signal);
+    return this.#http.open(this.#endpointFor(attempt), request, signal);
   }
 
   #endpointFor(attempt: number): Endpoint {
