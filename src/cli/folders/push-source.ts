@@ -1,7 +1,8 @@
 /** Reads all files of a folder for a push. A file that cannot be read must not look deleted. */
 import { Buffer } from "node:buffer";
-import { lstatSync, readlinkSync, realpathSync, type Stats } from "node:fs";
+import { lstatSync, readlinkSync, realpathSync, type Stats, statSync } from "node:fs";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../core/kv/mvcc/key.ts";
+import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import type { Progress } from "../progress.ts";
 import { pluralize } from "../units.ts";
@@ -103,7 +104,7 @@ class FolderReader {
     const { isExcluded } = this.#options;
     if (isExcluded(name)) return;
     const found = lstatSync(this.#folder.pathOf(name));
-    if (!found.isFile() && isExcluded(`${name}/`)) return;
+    if (!found.isFile() && !this.#leadsToFile(name) && isExcluded(`${name}/`)) return;
     if (isTooDeep(name)) throw this.#folder.refusal(name, "is nested too deeply");
     const entry = found.isSymbolicLink() ? this.#follow(name) : { name, real: path, stats: found };
     if (entry.stats.isFile()) this.#readFile(entry);
@@ -116,6 +117,11 @@ class FolderReader {
     if (count <= ENTRIES_MAX && this.#totalBytes <= TOTAL_BYTES_MAX) return;
     const text = `${this.#folder.display("")} has more than ${ENTRIES_MAX} files or 1 GiB`;
     throw new CommandError(`${text}: push a smaller folder`, EXIT.failed);
+  }
+
+  /** A link that dangles may have led to a folder, so a glob for folders still excludes it. */
+  #leadsToFile(name: string): boolean {
+    return unlessRefused(() => statSync(this.#folder.pathOf(name)))?.isFile() === true;
   }
 
   #follow(name: string): Entry {

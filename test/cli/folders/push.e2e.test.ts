@@ -125,6 +125,23 @@ test.for<[string, (path: string) => unknown, string]>([
   expect(await keysOf(cli, "odd/")).toEqual({ a: problem, odd: "kept" });
 });
 
+test("a glob for folders excludes a link to a folder, but no link to a file", async () => {
+  const folder = folderOf({ "shop/users": "ann" });
+  symlinkSync("users", join(folder, "shop/.htpasswd"));
+  symlinkSync("shop", join(folder, ".folder"));
+  symlinkSync("missing", join(folder, ".dangling"));
+  await setKeys(cli, "linked/", { "shop/.htpasswd": "old" });
+  expect((await push(folder, "linked/", "--delete", "--exclude", ".*/")).code).toBe(0);
+  expect(await keysOf(cli, "linked/")).toEqual({ "shop/.htpasswd": "ann", "shop/users": "ann" });
+});
+
+test("a glob for folders does not hide a link to a file outside the folder", async () => {
+  const folder = folderOf({ "shop/a": "1" });
+  symlinkSync(join(folderOf({ users: "ann" }), "users"), join(folder, "shop/.htpasswd"));
+  const { stderr } = await push(folder, "outside/", "--delete", "--exclude", ".*/");
+  expect(stderr).toContain("is a link that leaves the folder");
+});
+
 test("links within the folder are followed, also into an excluded folder", async () => {
   const folder = folderOf({ "..2026/app.conf": "1" });
   symlinkSync("..2026", join(folder, "..data"));
