@@ -17,6 +17,7 @@ import {
 } from "../../server/config/config.ts";
 import { variableOf } from "../../server/config/settings.ts";
 import { portsWithTls } from "../../server/config/tls-settings.ts";
+import { isBelowNohup } from "../../server/process/signals.ts";
 
 const NOTES = `
 Flags override environment variables, which override the file.
@@ -53,7 +54,7 @@ export async function start(given: Config, warnings: readonly string[]): Promise
   const hasTls = clients || peers;
   // Under systemd, SIGHUP means reload rather than a terminal hangup.
   const isService = process.env["SYSTEMD_EXEC_PID"] === String(process.pid);
-  const survivesHangup = hasTls || isService || NOHUP !== null;
+  const survivesHangup = hasTls || isService || NOHUP !== null || isBelowNohup();
   // Ignores SIGHUP during startup, when there are no certificates to reload yet.
   if (survivesHangup) process.on("SIGHUP", () => {});
   // Imported here, as the client commands start faster without it.

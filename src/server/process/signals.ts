@@ -1,4 +1,5 @@
 /** The signals that end a process, and their exit codes. */
+import { constants as fileConstants } from "node:fs";
 import { constants } from "node:os";
 import { readSystemFile } from "../../lib/system.nodejs.ts";
 
@@ -10,6 +11,17 @@ export function exitCodeOf(signal: NodeJS.Signals): number {
 export const SHUTDOWN_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
 const MASKS = { catch: /^SigCgt:.*(\w{8})$/m, ignore: /^SigIgn:.*(\w{8})$/m };
+
+/**
+ * Whether a script that runs under `nohup` has started this process. Node.js resets the ignored
+ * SIGHUP that it inherits, so only two traces remain, and only Linux shows them.
+ */
+export function isBelowNohup(): boolean {
+  // GNU nohup replaces a terminal on standard input with a write-only /dev/null.
+  const [, flags = "0"] = /^flags:\s*(\d+)$/m.exec(readSystemFile("/proc/self/fdinfo/0")) ?? [];
+  const isWriteOnly = (Number.parseInt(flags, 8) & fileConstants.O_WRONLY) !== 0;
+  return isWriteOnly || hasAction(process.ppid, "SIGHUP", "ignore");
+}
 
 /** Only Linux tells which signals a process catches or ignores. */
 export function hasAction(

@@ -2,6 +2,7 @@
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { expect, onTestFinished, test } from "vitest";
+import { unlessRefused } from "../../../src/lib/system.nodejs.ts";
 import { put } from "../../support/client.ts";
 import { cleanEnv, PROGRAM } from "../../support/node-process.ts";
 import { freePorts } from "../../support/ports.ts";
@@ -39,6 +40,24 @@ test.for([
   await put(node, "k", "v");
   node.child.kill("SIGTERM");
   expect(await once(node.child, "exit")).toEqual([0, null]);
+});
+
+/** GNU nohup replaces a terminal on standard input, so this script gives it one. */
+const EXEC_IN_SCRIPT = `exec nohup bash -c 'exec "$@"' bash "$@" <>/dev/ptmx`;
+/** The node is a child of the script, which prints its process id. */
+const CHILD_OF_SCRIPT = `exec nohup bash -c '"$@" & echo "node $!"; wait' bash "$@"`;
+
+test.runIf(process.platform === "linux").for([
+  ["replaces a start script", EXEC_IN_SCRIPT],
+  ["is a child of a start script", CHILD_OF_SCRIPT],
+])("a node that %s outlasts a hangup under nohup", async ([, script]) => {
+  const node = await start("bash", script, COMMANDS.etcd);
+  const pid = Number(/^node (\d+)$/m.exec(node.log())?.[1] ?? node.child.pid);
+  onTestFinished(() => void unlessRefused(() => process.kill(pid, "SIGKILL")));
+  process.kill(pid, "SIGHUP");
+  await until("the node has logged the signal", () => node.log().includes("SIGHUP"));
+  expect(node.log()).toContain("SIGHUP: there are no certificates to reload");
+  await put(node, "k", "v");
 });
 
 test("a hangup stops a node without nohup", async () => {
