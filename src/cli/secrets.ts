@@ -11,8 +11,13 @@ const SECRET_OPTION = /^(?<shown>(?:-u|--(?:from-)?user=)[^:]*:|--[\w-]*(?:passw
 const NAME_OF_SECRET_OPTION = /^(-u|--(from-)?user|--[\w-]*(password|token))/;
 /** An API token, wherever it was typed. */
 const TOKEN = /quorate_[\w-]{32}/g;
-/** These take URLs, which may lack their scheme. */
-const URL_OPTION = /^(-e|--(endpoints|from|join)(=|$))/;
+/** These take URLs, which may lack their scheme. So does the `--from` of an import. */
+const URL_OPTION = /^(-e|--(endpoints|join|initial-cluster|[\w-]*urls?)(?==|$))/;
+const FROM_OPTION = /^--from(?==|$)/;
+/** A backup location that has the URL of its server. */
+const LOCATION_WITH_URL = /s3:\/\/[^?]*\?.*endpoint=/s;
+/** A scheme that is not followed by a whole host and port, and so may be followed by a password. */
+const SCHEME_BEFORE_LOGIN = /:\/\/(?!([^:/@]*@)?(\[[^\]]*\]|[^:/@]*)(:\d+)?([/?#]|$))/;
 /** A comma that separates URLs, unlike one in a password. */
 const URL_SEPARATOR = /,(?=(?:[\w.-]+=)?\w+:\/\/)/;
 
@@ -27,8 +32,7 @@ export function hideSecrets(message: string): string {
     for (const token of word.match(TOKEN) ?? []) text = text.replaceAll(token, "quorate_…");
     const shown = SECRET_OPTION.exec(word)?.groups?.["shown"];
     if (shown !== undefined) text = text.split(word).join(`${shown}…`);
-    const isUrl = word.includes("://") || [word, words[at - 1] ?? ""].some(isUrlOption);
-    for (const password of isUrl ? passwordsOfUrls(word) : []) {
+    for (const password of mayHaveLogin(words, at) ? passwordsOfUrls(word) : []) {
       // The errors of settings quote their values as JSON.
       const escaped = JSON.stringify(password).slice(1, -1);
       text = text.replaceAll(password, ":…@").replaceAll(escaped, ":…@");
@@ -37,8 +41,17 @@ export function hideSecrets(message: string): string {
   return text;
 }
 
-function isUrlOption(word: string): boolean {
-  return URL_OPTION.test(word);
+/**
+ * Whether a word is in the place of a URL, or looks like a URL with a login. Keys and paths such as
+ * `oci://host:5000/app@sha256:abc` also have a colon and a later `@`, but no password.
+ */
+function mayHaveLogin(words: readonly string[], at: number): boolean {
+  const [word = "", before = ""] = [words[at], words[at - 1]];
+  const options = words.includes("import") ? [URL_OPTION, FROM_OPTION] : [URL_OPTION];
+  const isValue = options.some(
+    (option) => option.test(word) || option.exec(before)?.[0] === before,
+  );
+  return isValue || LOCATION_WITH_URL.test(word) || SCHEME_BEFORE_LOGIN.test(word);
 }
 
 /** Returns each `:password@`. A URL in an error is often invalid, so it cannot be parsed. */

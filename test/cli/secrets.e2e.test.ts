@@ -62,6 +62,9 @@ test.for([
   ["serve", "--join", withLogin(UNREACHABLE_URL, `${SECRET}"${SECRET}`)],
   ["serve", "--initial-cluster", `n1=${withLogin(UNREACHABLE_URL)}`],
   ["etcd", "--advertise-client-urls", withLogin(UNREACHABLE_URL)],
+  ["serve", "--peer-url", withLogin("ftp://host", `1/${SECRET}`)],
+  ["serve", "--initial-cluster", withLogin(UNREACHABLE_URL, `1/${SECRET}`)],
+  ["inspect", `s3://bucket?endpoint=${withLogin("ftp://host", `1/${SECRET}`)}`],
   ["member", "add", "n2", withLogin(UNREACHABLE_URL)],
   ["import", "etcd", "--from", `root:${SECRET}@127.0.0.1:1`],
   ["inspect", LOCATION.replace("http", "ftp")],
@@ -102,6 +105,20 @@ test("a short password and a key that resembles a login leave a message intact",
   expect(stderr).toContain("user:ann@example.com");
   const invalid = await inProcess(["get", "a", "--user", "e:e", "-e", "ftp://e:e@host"]);
   expect(invalid.stderr).toContain("argument 'ftp://e:…@host' is invalid. An endpoint must be");
+});
+
+test.for([
+  "oci://registry.local:5000/app@sha256:abc",
+  "oci://registry.local/app:1.2@sha256:abc",
+  "https://[::1]:8443/@ann",
+  "ssh://git@host:22/repository@main",
+  "https://host?at=12:00&to=ann@example.com",
+  "user:ann@example.com",
+])("the key or path %s stays intact in a message", async (name) => {
+  const endpoints = `--endpoints=${login[1]}`;
+  expect((await cli.call(["get", endpoints, name])).stderr).toContain(`no key ${name}`);
+  const { stderr } = await cli.call(["undo", "a", "--to", "1", "--yes", endpoints, "--from", name]);
+  expect(stderr).toContain(name);
 });
 
 test("a token that is given instead of its id is not repeated", async () => {
