@@ -44,7 +44,7 @@ import { type Ages, compactionDue, type Retention } from "./mvcc/retention.ts";
 import { RevisionTimes } from "./mvcc/revision-times.ts";
 import { FIXED_RULES } from "./rules.ts";
 import { TxnReader } from "./commands/txn-reader.ts";
-import { type KeyValue, keyValueOf } from "./mvcc/version.ts";
+import { type KeyValue, keyValueOf, type Version } from "./mvcc/version.ts";
 
 export type { KvRefusal, KvResult } from "./commands/result.ts";
 
@@ -125,6 +125,11 @@ export class KvStore {
    */
   unchangedUntil(range: KeyRange, revision: number): number {
     return unchangedUntil(this.keyspace.index, spanOf(range), revision) ?? this.revision;
+  }
+
+  /** The versions that the current revision has written in the range. Consume them immediately. */
+  latestChangesIn(range: KeyRange): Iterable<Version> {
+    return this.keyspace.index.changedIn(spanOf(range), this.revision - 1);
   }
 
   /** The current revision. It is 1 in an empty store. */

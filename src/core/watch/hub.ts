@@ -9,7 +9,7 @@ import { GroupIndex } from "./groups.ts";
 import { GuardedSink } from "./guarded-sink.ts";
 import { type WatchLimits, watchLimits } from "./limits.ts";
 import { LiveDelivery } from "./live.ts";
-import type { Selection } from "./selection.ts";
+import { eventOf, type Selection } from "./selection.ts";
 import { type WatchSink, Watcher, type WatchFailure } from "./watcher.ts";
 
 export interface WatchHubDeps {
@@ -38,6 +38,9 @@ export interface WatchOptions {
   /** See `Watcher.endsAt`. Default: never. */
   readonly endsAt?: number;
 }
+
+/** Limits the search for an event, because one revision can delete millions of keys. */
+const EXAMINED_CHANGES_MAX = 128;
 
 /** COMPACTED: the changes after `since` are compacted. CLOSED: the node is shutting down. */
 export type WatchRefusal = "COMPACTED" | "TOO_MANY" | "CLOSED";
@@ -112,6 +115,17 @@ export class WatchHub {
     if (this.#isClosed) return "CLOSED";
     if (this.#isCompacted(since)) return "COMPACTED";
     return this.#shares.hasRoom(client) ? null : "TOO_MANY";
+  }
+
+  /** Whether the current revision has an event for the selection. It may err towards true. */
+  hasEventNow(selection: Selection): boolean {
+    const { store } = this.#deps;
+    let examined = 0;
+    for (const version of store.latestChangesIn(selection)) {
+      if (eventOf(selection, version, store.revision) !== null) return true;
+      if (++examined > EXAMINED_CHANGES_MAX) return true;
+    }
+    return false;
   }
 
   /** Starts a watch. The sink is not called before the next turn of the event loop. */

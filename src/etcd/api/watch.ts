@@ -209,8 +209,9 @@ class WatchStream {
     if (startRevision < 0n) return this.#refuse(etcdError("compacted").message);
     const { service } = this.backend;
     const watch = new StreamWatch(this, watchId === 0n ? this.#freeId() : watchId, request);
+    const selection = { ...range, kinds: kindsOf(request.filters), withPrevious: request.prevKv };
     const opened = this.#open({
-      selection: { ...range, kinds: kindsOf(request.filters), withPrevious: request.prevKv },
+      selection,
       since: startRevision === 0n ? service.revision : Number(startRevision) - 1,
       sink: watch,
       messageBytes: MESSAGE_BYTES,
@@ -226,6 +227,9 @@ class WatchStream {
       return this.#sendCompacted(watch.id, this.backend.compactRevision);
     }
     watch.opened = opened;
+    if (startRevision === 0n && service.watches.hasEventNow(selection)) {
+      watch.earlierEventRevision = service.revision;
+    }
     this.#watches.set(watch.id, watch);
     if (this.#progress === null) return;
     // The client will apply the pending progress notification to this watch too, so it must confirm
@@ -299,6 +303,8 @@ class StreamWatch implements WatchSink {
   opened: OpenWatch | null = null;
   /** The start revision with which etcd's Go client would create this watch again. */
   resumeRevision: number;
+  /** The revision of the watch's creation, if it has an event that the watch must not get. */
+  earlierEventRevision: number | null = null;
 
   constructor(stream: WatchStream, id: bigint, request: WatchCreateRequest) {
     this.#stream = stream;
@@ -384,7 +390,9 @@ class StreamWatch implements WatchSink {
     return this.#stream.send({ header, watchId: this.id });
   }
 
+  /** Whether the client would resume without an error, and without an earlier event. */
   get #canResume(): boolean {
+    if (this.resumeRevision === this.earlierEventRevision) return false;
     return this.resumeRevision >= this.#stream.backend.compactRevision;
   }
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { Election } from "../../../src/etcd/proto/election_pb.ts";
-import { Watch } from "../../../src/etcd/proto/etcd_pb.ts";
+import { Watch, WatchCreateRequest_FilterType } from "../../../src/etcd/proto/etcd_pb.ts";
 import { Lock } from "../../../src/etcd/proto/lock_pb.ts";
 import { Code } from "../../../src/net/grpc/status.ts";
 import { openSignedTokens } from "../../../src/server/signed-tokens.ts";
@@ -246,6 +246,34 @@ test("a watch that must sign in again gets progress only if it needs it to resum
   expect(call.received.filter(isEmpty)).toMatchObject(
     needy.map((watchId) => ({ watchId, header: { revision } })),
   );
+});
+
+test.for(["put", "delete"])("a resumed watch gets no %s from before its start", async (type) => {
+  const app = await start("no credentials");
+  const { service } = app.site;
+  await service.write(putOf("key", "1"), root());
+  const remove = { type: "delete", key: "key", conditions: [], returnPrevious: false };
+  if (type === "delete") await service.write(remove, root());
+  const call = open(app, Watch.method.watch, createWatch("key"));
+  const { header } = await call.response(0);
+  await enable(app.site);
+  await call.ended();
+  // etcd's Go client resumes after its last progress, or else at the revision of the creation.
+  const progress = call.received.findLast(isEmpty);
+  const resumesAt = progress === undefined ? header.revision : progress.header.revision + 1n;
+  expect(resumesAt).toBe(header.revision + 1n);
+});
+
+test("a watch gets no progress for an earlier change that it would not receive", async () => {
+  const app = await start("no credentials");
+  await app.site.service.write(putOf("key", "1"), root());
+  const withoutPuts = createWatch("key");
+  withoutPuts.requestUnion.value.filters = [WatchCreateRequest_FilterType.NOPUT];
+  const call = open(app, Watch.method.watch, createWatch("other")).send(withoutPuts);
+  await call.response(1);
+  await enable(app.site);
+  await call.ended();
+  expect(call.received.filter(isEmpty)).toEqual([]);
 });
 
 test("a watch that can resume from requested progress gets no further progress", async () => {
