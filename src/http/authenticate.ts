@@ -12,6 +12,12 @@ import { abortResponse, allowIdle, Client } from "../net/listener/client.ts";
 import type { RequestScope } from "../net/request/scope.ts";
 import { pathOf, urlOf } from "./url.ts";
 
+interface SignInLimits {
+  readonly scope?: RequestScope | undefined;
+  /** The end of the timeout that the client has sent, if any. */
+  readonly deadline?: number | undefined;
+}
+
 /**
  * Authenticates the request. Resolves to null if authentication is disabled, and rejects with a
  * ServiceError if the credentials are missing or invalid, or if `scope` closes while a password
@@ -20,7 +26,7 @@ import { pathOf, urlOf } from "./url.ts";
 export async function authenticate(
   { authenticator, permissions }: Pick<KvService, "authenticator" | "permissions">,
   { request, raw: response }: FastifyReply,
-  scope?: RequestScope,
+  { scope, deadline }: SignInLimits = {},
 ): Promise<AuthInfo | null> {
   if (!authenticator.isEnabled) return null;
   const { raw, headers } = request;
@@ -28,7 +34,7 @@ export async function authenticate(
   const credentials = parseCredentials(headers.authorization, commonNameOf(raw.socket));
   // A password can wait for its check for longer than the connection's idle timeout.
   if (credentials.password !== undefined) allowIdle(response, () => abortResponse(response));
-  const author = await authenticator.identify({ credentials, client }, scope);
+  const author = await authenticator.identify({ credentials, client }, scope, deadline);
   permissions.requireUser({ author, client }, () => attemptOf(request));
   return author;
 }

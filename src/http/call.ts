@@ -8,6 +8,8 @@ import type { RequestScope } from "../net/request/scope.ts";
 import { invalidParam } from "./errors.ts";
 import type { Millis } from "../lib/clock.ts";
 import { TIMEOUT_MAX_MS } from "../lib/timeouts.ts";
+import { commonParams } from "./params.ts";
+import { pathOf, urlOf } from "./url.ts";
 
 interface CallSettings {
   /** The query parameter, in milliseconds. */
@@ -18,17 +20,24 @@ interface CallSettings {
   readonly checksKey: boolean;
 }
 
+interface Requester extends Pick<Call, "author" | "client"> {
+  readonly scope: RequestScope;
+  /** Set if the request's own timeout began before its sign-in. */
+  readonly sentDeadline?: number | undefined;
+}
+
 /** Builds the call context that service methods take, and sets the scope's deadline. */
 export function createCall(
   { method, headers }: FastifyRequest,
-  { author, client, scope }: Pick<Call, "author" | "client"> & { readonly scope: RequestScope },
+  { author, client, scope, sentDeadline }: Requester,
   { timeout, defaultMs, checksKey }: CallSettings,
 ): Call {
   const forward = headers["quorate-forward"];
   if (forward !== undefined && forward !== "never") {
     throw invalidParam('Quorate-Forward can only be "never"');
   }
-  const deadline = (performance.now() + (timeoutOf(headers, timeout) ?? defaultMs)) as Millis;
+  const timeoutMs = timeoutOf(headers, timeout) ?? defaultMs;
+  const deadline = (sentDeadline ?? performance.now() + timeoutMs) as Millis;
   scope.deadline = deadline;
   return {
     deadline,
@@ -48,9 +57,29 @@ function timeoutOf(headers: IncomingHttpHeaders, inQuery: number | undefined): n
   if (inHeader === undefined) return inQuery;
   if (inQuery !== undefined)
     throw invalidParam("the timeout is given twice, as parameter and header");
-  const ms = typeof inHeader === "string" && /^\d{1,5}$/.test(inHeader) ? Number(inHeader) : 0;
-  if (ms >= 1 && ms <= TIMEOUT_MAX_MS) return ms;
+  const ms = timeoutInHeader(headers);
+  if (ms !== undefined) return ms;
   throw invalidParam(`Quorate-Timeout-Ms must be a whole number from 1 to ${TIMEOUT_MAX_MS}`);
+}
+
+/** Undefined if the header is missing or invalid. `createCall` rejects an invalid one. */
+export function timeoutInHeader(headers: IncomingHttpHeaders): number | undefined {
+  const text = headers["quorate-timeout-ms"];
+  const ms = typeof text === "string" && /^\d{1,5}$/.test(text) ? Number(text) : 0;
+  return ms >= 1 && ms <= TIMEOUT_MAX_MS ? ms : undefined;
+}
+
+/** When the request's own timeout ends if it begins now. Undefined if it has no valid timeout. */
+export function sentDeadlineOf(request: FastifyRequest): number | undefined {
+  const timeoutMs = timeoutInHeader(request.headers) ?? timeoutInUrl(urlOf(request));
+  return timeoutMs === undefined ? undefined : performance.now() + timeoutMs;
+}
+
+/** A route parses its parameters only after the sign-in, and rejects invalid ones then. */
+function timeoutInUrl(url: string): number | undefined {
+  if (!url.includes("timeout=")) return undefined;
+  const text = new URLSearchParams(url.slice(pathOf(url).length)).get("timeout");
+  return commonParams.timeout.safeParse(text).data;
 }
 
 /** Returns the request's idempotency key, or null if it has none. */

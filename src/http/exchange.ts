@@ -2,13 +2,13 @@
 import type { FastifyReply, FastifyRequest } from "fastify";
 import type { AuthInfo } from "../core/kv/auth/users.ts";
 import { must } from "../lib/assert.ts";
-import { TIMEOUT_MAX_MS } from "../lib/timeouts.ts";
 import { abortResponse, Client } from "../net/listener/client.ts";
 import type { RequestHandler, RequestScope } from "../net/request/scope.ts";
 import type { Gate } from "../service/gate.ts";
 import type { ReceiveBody } from "./body-receiver.ts";
 import { type Failure, HttpError } from "./errors.ts";
 import { authenticate } from "./authenticate.ts";
+import { sentDeadlineOf, timeoutInHeader } from "./call.ts";
 import type { Responder } from "./responses.ts";
 
 /**
@@ -48,6 +48,8 @@ export class HttpExchange implements RequestHandler {
   readonly isExempt: boolean;
   /** The authenticated user, or null for an anonymous client. */
   author: AuthInfo | null = null;
+  /** If the request had to sign in, the end of the timeout that its client has sent. */
+  sentDeadline: number | undefined = undefined;
   readonly #target: RouteTarget;
   readonly #request: FastifyRequest;
   readonly #reply: FastifyReply;
@@ -78,9 +80,7 @@ export class HttpExchange implements RequestHandler {
       raw.resume();
       return this.#whenServing();
     }
-    // An invalid timeout is rejected later, with the other parameters.
-    const timeoutMs = Number(headers["quorate-timeout-ms"]);
-    if (timeoutMs >= 1 && timeoutMs <= TIMEOUT_MAX_MS) scope.timeoutMs = timeoutMs;
+    scope.timeoutMs = timeoutInHeader(headers) ?? scope.timeoutMs;
     return this.#target.receiveBody(raw, scope).then((body) => {
       request.body = body;
       return this.#whenServing();
@@ -120,6 +120,8 @@ export class HttpExchange implements RequestHandler {
     const { needs, gate } = this.#target;
     const service = needs === "service" ? gate.open() : gate.service;
     if (needs === "nothing" || service?.authenticator.isEnabled !== true) return null;
-    return authenticate(service, this.#reply, this.scope).then((author) => (this.author = author));
+    this.sentDeadline = sentDeadlineOf(this.#request);
+    const limits = { scope: this.scope, deadline: this.sentDeadline };
+    return authenticate(service, this.#reply, limits).then((author) => (this.author = author));
   }
 }

@@ -20,7 +20,7 @@ import type { RequestHeader, ResponseHeader } from "./headers.ts";
 import { commonParams } from "./params.ts";
 import { acceptsEvents } from "./request-headers.ts";
 import { authenticate } from "./authenticate.ts";
-import { createCall } from "./call.ts";
+import { createCall, sentDeadlineOf } from "./call.ts";
 import { pathOf, parseQuery, urlOf } from "./url.ts";
 import type { HttpResponse, Responder } from "./responses.ts";
 import type { RequestScope } from "../net/request/scope.ts";
@@ -260,8 +260,11 @@ async function runHandler(handle: Handler, context: RouteContext): ReturnType<Ha
   } catch (error) {
     const needsAuth = error instanceof ServiceError && error.code === "AUTH_REQUIRED";
     if (!needsAuth || call.author !== null) throw error;
-    const author = await authenticate(service, reply, call.scope);
-    return handle({ ...context, call: withNewDeadline({ ...call, author }, timeoutMs) });
+    // The timeout begins again, because the handler may have waited for a lock or a change.
+    const deadline = sentDeadlineOf(context.request);
+    const author = await authenticate(service, reply, { scope: call.scope, deadline });
+    const leftMs = deadline === undefined ? timeoutMs : deadline - performance.now();
+    return handle({ ...context, call: withNewDeadline({ ...call, author }, leftMs) });
   }
 }
 

@@ -30,8 +30,8 @@ const ANONYMOUS: ReadonlySet<DescMethod> = new Set([Auth.method.authStatus, Watc
 const BLOCKING: ReadonlySet<DescMethod> = new Set([Lock.method.lock, Election.method.campaign]);
 
 /**
- * A refused message would end its stream, and etcd's Go client then gives up its watches and leases.
- * It does the same if the sign-in that precedes each of its streams is refused.
+ * A refused message would end its stream, and etcd's Go client then gives up its watches and
+ * leases. It does the same if the sign-in that precedes each of its streams is refused.
  */
 function waitsForRateLimit(method: DescMethod): boolean {
   return method.methodKind === "bidi_streaming" || method === Auth.method.authenticate;
@@ -52,6 +52,11 @@ export class CallAccess {
   /** Whether the call can stay open indefinitely, holding its request in memory. */
   isLongLived(method: DescMethod): boolean {
     return method.methodKind !== "unary" || BLOCKING.has(method);
+  }
+
+  /** Whether the call can wait for the check of a password, which may take minutes. */
+  checksPassword(method: DescMethod, { credentials }: AuthRequest): boolean {
+    return method === Auth.method.authenticate || credentials.password !== undefined;
   }
 
   /** Throws if this node has started and has no known leader. */

@@ -185,8 +185,10 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     if (token.length + authorization.length > UNRESERVED_BYTES_MAX) {
       this.#inbound.bufferCredentials(token.length + 2 * authorization.length);
     }
-    if (this.#caller.needsLeader) this.#target.access.requireLeader();
-    return this.#target.access.admit(this.#target.served.method, this.#authRequest, scope);
+    const { access, served } = this.#target;
+    if (this.#caller.needsLeader) access.requireLeader();
+    if (access.checksPassword(served.method, this.#authRequest)) this.endAtDeadline();
+    return access.admit(served.method, this.#authRequest, scope);
   }
 
   serve(): void {

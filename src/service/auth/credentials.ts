@@ -5,11 +5,11 @@ import { lacksBcrypt } from "../../core/kv/auth/password-hash.ts";
 import { type AuthInfo, USER_BYTES_MAX } from "../../core/kv/auth/users.ts";
 import { FORMAT_3 } from "../../core/kv/format.ts";
 import type { KvStore } from "../../core/kv/store.ts";
-import type { Clock } from "../../lib/clock.ts";
+import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import type { RaftNode } from "../../core/driver/node.ts";
 import { callWithTimeout } from "../../net/request/call.ts";
-import { asServiceError, ServiceError } from "../../net/request/errors.ts";
+import { asServiceError, ServiceError, SignInTimeoutError } from "../../net/request/errors.ts";
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import { hashForEtcd, hashToken } from "./secrets.nodejs.ts";
 import type { Cancellation } from "./password-queue.ts";
@@ -87,8 +87,15 @@ export class Authenticator {
     return { user: textToByteString(certificate), authRevision: Number.MAX_SAFE_INTEGER };
   }
 
-  /** Rejects with a ServiceError if the credentials are wrong, or `scope` closes during a wait. */
-  async identify(request: AuthRequest, scope?: Cancellation): Promise<AuthInfo | null> {
+  /**
+   * Rejects with a ServiceError if the credentials are wrong, or if `scope` closes or the deadline
+   * passes during a wait.
+   */
+  async identify(
+    request: AuthRequest,
+    scope?: Cancellation,
+    deadline = Number.POSITIVE_INFINITY,
+  ): Promise<AuthInfo | null> {
     const known = this.known(request);
     if (known !== undefined) return known;
     const { credentials, client } = request;
@@ -97,17 +104,29 @@ export class Authenticator {
     // Check the rate limit first, so that guesses cannot put load on the leader.
     if (isPassword) this.checkLoginRateLimit(password, client);
     // This node may not have applied the new user, password or token yet.
-    const { readBarrier, clock } = this.#deps;
+    const { readBarrier, clock, timeouts } = this.#deps;
     await readBarrier.waitForReadIndex(
-      callWithTimeout(this.#deps.timeouts.requestMs, clock).deadline,
+      Math.min(deadline, clock.now() + timeouts.requestMs) as Millis,
     );
-    if (isPassword) return this.verify(password, client, scope);
+    if (isPassword) return this.#before(deadline, this.verify(password, client, scope));
     const author = this.known(request);
     if (author !== undefined) return author;
     const signed = token && (await this.#deps.signedTokens?.verify(token));
     if (signed) return this.#cache.add(token, this.#authInfoOf(signed.author), signed.leftMs);
     this.#deps.permissions.recordSignIn({ author: null, client }, "INVALID_TOKEN");
     throw new ServiceError("INVALID_TOKEN", "this token is invalid, has expired or was revoked");
+  }
+
+  /** Rejects at the deadline. A running check continues, so that a retry finds its result. */
+  async #before(deadline: number, check: Promise<AuthInfo>): Promise<AuthInfo> {
+    if (deadline === Number.POSITIVE_INFINITY) return check;
+    const { clock } = this.#deps;
+    const { promise: expired, reject } = Promise.withResolvers<never>();
+    const stopTimer = clock.after(deadline - clock.now(), () => reject(new SignInTimeoutError()));
+    const author = await Promise.race([check, expired]).finally(stopTimer);
+    // The timer of a busy node can be late.
+    if (clock.now() >= deadline) throw new SignInTimeoutError();
+    return author;
   }
 
   /** Throws a ServiceError after too many wrong passwords, unless this password is cached. */
