@@ -10,7 +10,11 @@ afterEach(() => void vi.useRealTimers());
 test("low disk space is logged immediately, even right after a cluster-wide warning", () => {
   const lines: string[] = [];
   const headroom = { isLow: false, needed: 9, space: { free: 1, total: 10 }, check() {} };
-  const storeStatus = () => ({ usedBytes: 1, quota: { bytes: 10, isDiskLow: true } });
+  const storeStatus = () => ({
+    usedBytes: 1,
+    usedParts: { keys: 1, history: 0, leases: 0, users: 0 },
+    quota: { bytes: 10, isDiskLow: true },
+  });
   watchSpace(
     { opened: { headroom }, service: { storeStatus, space: { lastRefusal: null } } } as never,
     {
