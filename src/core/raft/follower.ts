@@ -3,6 +3,7 @@ import { must } from "../../lib/assert.ts";
 import { campaign, onElectionTimeout } from "./candidate.ts";
 import type { Core } from "./core.ts";
 import { commitToReadIndex } from "./follower-reads.ts";
+import { ownPromise } from "./lease.ts";
 import type { RaftLog } from "./log.ts";
 import type { MessageOf } from "./message.ts";
 import { abstainsFromCampaign, hasResigned, noteResignation } from "./slow-leader.ts";
@@ -76,8 +77,9 @@ export function onHeartbeat(core: Core, m: MessageOf<"heartbeat">): void {
   reportNewWaiters(core, m.from);
   const { recovering } = core;
   const congested = core.options.isCongested?.(m.from) === true && { isCongested: true };
+  const promise = ownPromise(core);
   if (core.isParticipating)
-    core.reply(m.from, { type: "heartbeatResponse", readSeq: m.readSeq, ...congested });
+    core.reply(m.from, { type: "heartbeatResponse", readSeq: m.readSeq, promise, ...congested });
   else if (recovering?.requestIndex === null)
     core.reply(m.from, { type: "recoveryRequest", incarnation: recovering.request.incarnation });
   // This response only shows that the node is alive. Append responses report the real match index.

@@ -9,6 +9,7 @@ import { commitFor, sendCommit } from "./commit-notification.ts";
 import { noteCongestedFollower } from "./congestion.ts";
 import type { Core } from "./core.ts";
 import { type Entry, encodeRecoveryRequest } from "./entry.ts";
+import { limitLease, notePromise, renewLease } from "./lease.ts";
 import { membersOf } from "./membership.ts";
 import type { MessageOf, SnapshotTransfer } from "./message.ts";
 import { Progress } from "./progress.ts";
@@ -41,6 +42,7 @@ export function becomeLeader(core: Core): void {
     heartbeatAt: core.now,
     hedgeAt: null,
     transfer: null,
+    leaseFrom: core.now,
     leaseUntil: core.now,
     mayLease: core.options.leaseMs > 0,
     leaveJointBy: null,
@@ -139,6 +141,7 @@ export function onHeartbeatResponse(
   if (m.readSeq > core.reads.seq) return;
   const progress = noteResponse(core, leader, m.from);
   if (progress === null) return;
+  notePromise(core, progress, m);
   progress.readAcked = Math.max(progress.readAcked, m.readSeq);
   if (m.isCongested === true) noteCongestedFollower(core, leader, m.from);
   // Recovery is complete, but the response that reported it was lost. A probe triggers another.
@@ -209,6 +212,7 @@ export function advanceLeader(core: Core, leader: Leader): void {
   confirmReads(core, leader);
   advanceReconfiguration(core, leader);
   if (core.role !== leader) return;
+  limitLease(core, leader);
   transferFromSlowDisk(core, leader);
   if (core.reads.hasWaiting && hasCommittedInTerm(core)) startReads(core, leader);
   advanceTransfer(core, leader);
@@ -331,7 +335,7 @@ function startSnapshot(core: Core, peer: NodeId, progress: Progress): void {
 
 function sendHeartbeats(core: Core, leader: Leader): void {
   // Heartbeat responses renew the lease, because a follower that responds does not vote for
-  // `electionMs`.
+  // its `electionMs`.
   if (leader.mayLease) core.reads.startRound(core.now, null);
   broadcastHeartbeat(core, leader);
 }
@@ -371,8 +375,7 @@ function confirmReads(core: Core, leader: Leader): void {
     for (const progress of leader.progress.values())
       progress.isFast = progress.readAcked >= confirmed;
   }
-  if (sentAt === null || !leader.mayLease) return;
-  leader.leaseUntil = Math.max(leader.leaseUntil, sentAt + core.options.leaseMs) as Millis;
+  if (sentAt !== null) renewLease(core, leader, sentAt);
 }
 
 /** Records a response in this term. Returns null if the sender is not a member. */

@@ -23,6 +23,14 @@ interface Timed {
   readonly time?: ClusterTime | undefined;
 }
 
+/** What a follower's response to a heartbeat contributes to the leader lease. See lease.ts. */
+export interface LeasePromise {
+  /** The follower grants no vote for this long, by its own clock. */
+  readonly electionMs: number;
+  /** That time, shortened by the follower's bound on clock drift. */
+  readonly leaseMs: number;
+}
+
 export type MessageBody =
   /** A trial RequestVote for `term + 1`, without effect on the receiver (§9.6 of the thesis). */
   | {
@@ -79,6 +87,8 @@ export type MessageBody =
       readonly readSeq: number;
       /** Whether the follower's messages to the leader wait for the network (congestion.ts). */
       readonly isCongested?: boolean | undefined;
+      /** Releases before 0.12.0 neither send nor get it. */
+      readonly promise?: LeasePromise | undefined;
     }
   /** The response of a recovering node to a heartbeat (recovering.ts). */
   | { readonly type: "recoveryRequest"; readonly incarnation: string }

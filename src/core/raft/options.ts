@@ -22,7 +22,7 @@ export interface RaftOptions {
   readonly pauseMs?: () => number;
   /**
    * How long a leader may serve reads locally after a quorum has confirmed it; 0 disables the
-   * lease. It must be shorter than `electionMs` by the maximum clock drift.
+   * lease. It must be shorter than `electionMs` by the maximum clock drift. See lease.ts.
    */
   readonly leaseMs: number;
   /**

@@ -63,6 +63,8 @@ export class Progress {
   congestedAt = Number.NEGATIVE_INFINITY;
   /** The newest read round that the follower has confirmed. */
   readAcked = 0;
+  /** The longest leader lease that the follower allows; null until it responds to a heartbeat. */
+  leaseMs: number | null = null;
   /** Whether the follower was in the quorum that confirmed the last read round. */
   isFast = false;
   /** The last commit index that was sent to the follower. */

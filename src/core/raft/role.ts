@@ -39,6 +39,8 @@ export interface Leader {
   hedgeAt: Millis | null;
   /** The leadership transfer in progress, if any. */
   transfer: Transfer | null;
+  /** When the round that last renewed the leader lease was sent. */
+  leaseFrom: Millis;
   /**
    * The end of the leader lease. No other leader can be elected before it, so reads need no quorum.
    */

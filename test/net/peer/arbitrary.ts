@@ -98,6 +98,7 @@ export const byType: Record<Exclude<Message["type"], "snapshot">, fc.Arbitrary<M
   heartbeatResponse: of("heartbeatResponse", {
     readSeq: number,
     isCongested: fc.constantFrom(true, undefined),
+    promise: fc.constantFrom({ electionMs: 100_000, leaseMs: 98_019 }, undefined),
   }),
   commit: of("commit", { commit: index }),
   higherTerm: of("higherTerm", {}),

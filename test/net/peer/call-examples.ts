@@ -46,7 +46,12 @@ export const CALL_EXAMPLES = {
       message({ type: "voteResponse", granted: false, time: undefined }),
       message({ type: "appended", matchIndex: 2 ** 32, hasWaiters: undefined }),
       message({ type: "appendRejected", prevIndex: 9, hint: 5, hintTerm: 3 }),
-      message({ type: "heartbeatResponse", readSeq: large, isCongested: undefined }),
+      message({
+        type: "heartbeatResponse",
+        readSeq: large,
+        isCongested: undefined,
+        promise: undefined,
+      }),
       message({ type: "commit", commit: 200 }),
       message({ type: "higherTerm" }),
       message({ type: "appendedNonVoting", matchIndex: 4 }),

@@ -195,7 +195,7 @@ async function upgraded(server: RunningServer): Promise<Socket> {
   return socket;
 }
 
-test("a peer without the capability hears nothing of resignations or congestion", async () => {
+test("an older peer hears nothing of resignations, congestion or leases", async () => {
   const envelope = { from: n1, to: n2 };
   const received = [];
   const old = await lab.raw((socket) => {
@@ -213,7 +213,7 @@ test("a peer without the capability hears nothing of resignations or congestion"
   const response = { ...envelope, type: "heartbeatResponse", term: 1, readSeq: 0 };
   transport.send(n2, [
     { ...envelope, type: "resigned", term: 1, members: [n1], failures: 0, backlogBytes: 1 },
-    { ...response, isCongested: true },
+    { ...response, isCongested: true, promise: { electionMs: 500, leaseMs: 452 } },
   ]);
   await until("the batch arrives", () => received.length > 0);
   expect(received).toEqual([response]);

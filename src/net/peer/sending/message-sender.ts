@@ -132,11 +132,12 @@ export class MessageSender {
   /** Call it only once the connection is open: the peer may have restarted with another release. */
   #encode(batch: readonly Message[]): Uint8Array {
     const { capabilities } = this.#options.link;
-    const known = capabilities.has("resignation")
+    let known = capabilities.has("resignation")
       ? batch
       : batch
           .filter(({ type }) => type !== "resigned")
           .map((m) => ({ ...m, isCongested: undefined }));
+    if (!capabilities.has("leasePromise")) known = known.map((m) => ({ ...m, promise: undefined }));
     const readsTimes = capabilities.has("clusterTime");
     const body = encodeMessages(readsTimes ? known : known.map((m) => ({ ...m, time: undefined })));
     this.#bytes += body.length;

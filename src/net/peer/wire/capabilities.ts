@@ -15,6 +15,8 @@ const HEADERS = {
   progress: "quorate-reports-progress",
   /** The Raft message `resigned`, and `isCongested` in the response to a heartbeat. */
   resignation: "quorate-resignation",
+  /** `promise` in the response to a heartbeat. */
+  leasePromise: "quorate-lease-promise",
 } as const;
 
 export type Capability = keyof typeof HEADERS;

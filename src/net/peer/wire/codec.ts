@@ -33,7 +33,20 @@ const entry = mapped(wire.sharedBytes, ({ bytes }: Entry) => bytes, decodeEntryC
 const entries = wire.list(entry, Number.POSITIVE_INFINITY);
 const append = fields({ term, prevIndex: index, prevTerm: term, commit: index, entries });
 const appended = fields({ term, matchIndex: index, hasWaiters: wire.optionalLast(bool) });
-const heartbeatResponse = fields({ term, readSeq: uint, isCongested: wire.optionalLast(bool) });
+const promise = wire.optionalLast(wire.tuple(fields({ electionMs: uint, leaseMs: uint })));
+/** Only the last fields can be omitted, so `isCongested` is always sent before a promise. */
+const heartbeatResponse: BodyCodec<"heartbeatResponse"> = mapped(
+  fields({ term, readSeq: uint, isCongested: wire.optionalLast(bool), promise }),
+  (sent: Body<"heartbeatResponse">) => ({
+    ...sent,
+    isCongested: sent.isCongested ?? (sent.promise === undefined ? undefined : false),
+    promise: sent.promise,
+  }),
+  (received): Body<"heartbeatResponse"> => ({
+    ...received,
+    isCongested: received.isCongested || undefined,
+  }),
+);
 
 const message = wire.variants({
   preVote: fields({ term, round: uint, lastIndex: index, lastTerm: term }),
@@ -44,7 +57,7 @@ const message = wire.variants({
   appended: appended as BodyCodec<"appended">,
   appendRejected: fields({ term, prevIndex: index, hint: index, hintTerm: term }),
   heartbeat: fields({ term, commit: index, readSeq: uint, time }) as BodyCodec<"heartbeat">,
-  heartbeatResponse: heartbeatResponse as BodyCodec<"heartbeatResponse">,
+  heartbeatResponse,
   commit: fields({ term, commit: index }),
   higherTerm: fields({ term }),
   appendedNonVoting: fields({ term, matchIndex: index }),

@@ -14,8 +14,8 @@ export const leadership: readonly Mutation[] = [
     edits: [
       {
         file: leader,
-        from: "sentAt + core.options.leaseMs",
-        to: "core.now + core.options.leaseMs",
+        from: "renewLease(core, leader, sentAt)",
+        to: "renewLease(core, leader, core.now)",
       },
     ],
   },
