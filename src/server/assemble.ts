@@ -17,6 +17,7 @@ import {
   snapshotLimits,
 } from "./config/sizing.ts";
 import { memoryLimits } from "./config/memory.ts";
+import { sharedSettingsOf } from "./config/shared-settings.ts";
 import { durationMs } from "./config/values.ts";
 import type { Quota } from "../core/kv/commands/command.ts";
 import { FORMAT, FORMAT_4 } from "../core/kv/format.ts";
@@ -140,6 +141,7 @@ function createService(
     ...sharedWithService(context),
     scrubStatus: () => opened.scrub.counters(),
     ...serviceOptions(config, parts, context),
+    sharedSettings: () => sharedSettingsOf(config, opened.headroom.largestTotal),
     warn: (line) => context.log.warn(line),
     clusterIds: newClusterIds(self),
     wallClock: Date.now,

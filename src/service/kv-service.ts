@@ -37,6 +37,7 @@ import type { ServiceLimits } from "./limits.ts";
 import { ClientRequestStats } from "./cluster/client-request-stats.ts";
 import { Locks } from "./locks/locks.ts";
 import { Members, type MembersDeps } from "./cluster/members.ts";
+import { MemberSettings, type MemberSettingsDeps } from "./cluster/member-settings.ts";
 import { FormatUpgrade } from "./cluster/format-upgrade.ts";
 import { type MemberCapacity, QuotaManager } from "./cluster/quota-manager.ts";
 import { logClockStep } from "./cluster/wall-clock.ts";
@@ -67,12 +68,13 @@ export type ServedNode = BackupDeps["node"] &
   Pick<RaftNode<KvResult>, "clusterTime" | "forwardedReads"> &
   Pick<WriteLaneDeps, "backlog">;
 
-export interface KvServiceDeps extends Addresses {
+export interface KvServiceDeps extends Addresses, Pick<MemberSettingsDeps, "sharedSettings"> {
   readonly node: ServedNode;
   readonly store: KvStore;
   readonly calls: Pick<PeerCalls, "forward" | "readIndex" | "members" | "catchUp" | "traffic"> &
     RenewalRelayDeps["calls"] &
-    LagMonitorDeps["calls"];
+    LagMonitorDeps["calls"] &
+    MemberSettingsDeps["calls"];
   /** Tracks the current leader. The node's `onChange` must update it. */
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
@@ -133,6 +135,7 @@ export class KvService {
   readonly history: History;
   readonly locks: Locks;
   readonly members: Members;
+  readonly memberSettings: MemberSettings;
   readonly backups: Backups;
   readonly watches: WatchHub;
   readonly consistencyCheck: ConsistencyCheck;
@@ -213,15 +216,23 @@ export class KvService {
     this.alarms = new Alarms({ ...shared, propagation, write: writer.write.bind(writer) });
     const term = () => node.status().term;
     this.consistencyCheck = new ConsistencyCheck({ store, scheduler, term, capacity, timeouts });
-    this.#quota = new QuotaManager({
-      ...deps,
+    this.memberSettings = new MemberSettings(deps);
+    this.#quota = this.#createQuotaManager();
+    this.#formatUpgrade = new FormatUpgrade(deps);
+    this.requestLimit =
+      requestsPerSecond === null ? null : new RequestRateLimit(requestsPerSecond, clock);
+  }
+
+  #createQuotaManager(): QuotaManager {
+    const { limits } = this.#deps;
+    return new QuotaManager({
+      ...this.#deps,
+      timeouts: this.timeouts,
+      memberSettings: this.memberSettings,
       keepsHistory: limits.retention === null,
       isQuotaSet: limits.isQuotaSet ?? false,
       countsLikeEtcd: limits.quotaCountsLikeEtcd ?? false,
     });
-    this.#formatUpgrade = new FormatUpgrade(deps);
-    this.requestLimit =
-      requestsPerSecond === null ? null : new RequestRateLimit(requestsPerSecond, clock);
   }
 
   #createWatchHub(): WatchHub {
@@ -242,7 +253,8 @@ export class KvService {
     };
     lead();
     jobs.onStop(leaders.listen(lead));
-    startCompaction({ ...this.#deps, ...limits, scheduler }, jobs);
+    const largestLimits = () => this.memberSettings.largestLimits(leaders.now.term);
+    startCompaction({ ...this.#deps, ...limits, scheduler, largestLimits }, jobs);
     startExpiry(this.#deps, jobs);
     jobs.onStop(this.leaderLoss.start());
     this.lag.start(jobs);
@@ -251,6 +263,7 @@ export class KvService {
 
   /** Called on the leader, with the members' responses to each round of the divergence check. */
   onRound(term: Term, responses: readonly MemberCapacity[]): void {
+    this.memberSettings.onRound(term, responses);
     this.#quota.update(term, responses);
     this.#formatUpgrade.update(responses);
     logClockStep(this.#deps);

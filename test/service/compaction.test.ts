@@ -1,11 +1,14 @@
 /** Compaction of the history on real nodes. */
 import { expect, onTestFinished, test, vi } from "vitest";
+import { encodeCommand } from "../../src/core/kv/commands/command.ts";
 import { TXN_LENGTH_MAX } from "../../src/core/kv/commands/operation.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import { Guard } from "../../src/lib/guard.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
+import type { SizeLimits } from "../../src/service/cluster/member-settings.ts";
 import { startCompaction } from "../../src/service/compaction.ts";
 import { ManualClock } from "../core/watch/fixtures.ts";
-import { keyFor, Lab, within } from "./lab.ts";
+import { keyFor, Lab, putOf, within } from "./lab.ts";
 import { eventually } from "../support/until.ts";
 import { testJobs } from "../support/jobs.ts";
 
@@ -75,4 +78,28 @@ test("compacted history is freed in the scheduler's slices, one at a time", () =
     expect(purge).toHaveBeenCalledTimes(expected);
     for (const run of slices.splice(0)) run();
   }
+});
+
+test.each([
+  ["disk", { ageMs: 300_000, bytesMax: 1_000 }],
+  ["quota", { ageMs: 1_000, bytesMax: 1e9, keepsSmallHistory: true }],
+])("a leader with a small %s keeps the history of the largest member", (_, retention) => {
+  const proposalsWith = (largest: SizeLimits): number => {
+    const store = new KvStore();
+    store.apply(encodeCommand({ type: "quota", bytes: 100_000, isDiskLow: false }), 1);
+    for (let at = 0; at < 20; at++) store.apply(encodeCommand(putOf("k", "x".repeat(900))), 1);
+    const clock = new ManualClock();
+    const submit = vi.fn();
+    const deps = {
+      node: { submit, clusterTime: () => clock.now() },
+      leaders: { self: "n1", leader: "n1" },
+      scheduler: new Scheduler(clock),
+      largestLimits: () => largest,
+    };
+    startCompaction({ ...deps, store, retention }, testJobs(clock));
+    clock.pass(5_000);
+    return submit.mock.calls.length;
+  };
+  expect(proposalsWith({ historyBytes: 0, quotaBytes: 0 })).toBeGreaterThan(0);
+  expect(proposalsWith({ historyBytes: 1e9, quotaBytes: 1e9 })).toBe(0);
 });

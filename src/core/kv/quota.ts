@@ -92,11 +92,18 @@ function spareBytes(state: ReplicatedState, leastShare: number): number {
 
 /** Compacts the oldest history if it exceeds its share of the quota. */
 export function trimHistory(state: ReplicatedState): void {
+  const revision = trimRevision(state);
+  if (revision !== null) state.keyspace.compact(revision);
+}
+
+/** The revision up to which the next command trims the history, or null if the history fits. */
+export function trimRevision(state: ReplicatedState): number | null {
   const { keyspace, quota } = state;
-  if (quota.keepsHistory && usedBytes(state) <= quota.bytes * FIXED_RULES.keptQuotasMax) return;
+  if (quota.keepsHistory && usedBytes(state) <= quota.bytes * FIXED_RULES.keptQuotasMax)
+    return null;
   const isWeighed = rulesOf(state).keepsDeleted && !quota.keepsHistory;
   const revision = isWeighed ? trimByWeight(state) : trimBySize(state);
-  if (revision !== null && revision > keyspace.compactRevision) keyspace.compact(revision);
+  return revision !== null && revision > keyspace.compactRevision ? revision : null;
 }
 
 function trimBySize(state: ReplicatedState): number | null {

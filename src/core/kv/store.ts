@@ -27,7 +27,7 @@ import {
   type IncrementalRead,
   unchangedUntil,
 } from "./mvcc/range.ts";
-import { hasAmpleSpace, hasRoom, trimHistory, usedBytes, usedParts } from "./quota.ts";
+import { hasAmpleSpace, hasRoom, trimHistory, trimRevision, usedBytes, usedParts } from "./quota.ts";
 import type { UsedParts } from "./used-parts.ts";
 import { NO_QUOTA, rulesOf, type ReplicatedState } from "./state.ts";
 import { IdempotencyTable } from "./idempotency.ts";
@@ -210,6 +210,12 @@ export class KvStore {
 
   get usedParts(): UsedParts {
     return usedParts(this.state);
+  }
+
+  /** What the current state would amount to under another quota. */
+  effectOf(quota: Quota): { readonly usedBytes: number; readonly trimsHistory: boolean } {
+    const state = { ...this.state, quota };
+    return { usedBytes: usedBytes(state), trimsHistory: trimRevision(state) !== null };
   }
 
   /** Whether the command would currently pass the quota check. Idempotent replays always do. */

@@ -24,6 +24,8 @@ export interface RaftStatus {
   readonly committed: Index;
   readonly applied: Index;
   readonly logBytes: number;
+  /** The size of the entries after `applied`. */
+  readonly unappliedBytes: number;
   readonly snapshotIndex: Index;
   readonly configuration: Configuration;
   /** The index of the configuration's entry, or of a snapshot that covers the entry. */
@@ -95,6 +97,7 @@ export function statusOf(core: Core, now: Millis, contactAt: number | null): Raf
     committed: log.committed,
     applied: log.applied,
     logBytes: log.bytes,
+    unappliedBytes: log.unappliedBytes,
     snapshotIndex: snapshot?.index ?? asIndex(0),
     configuration: core.configuration,
     configurationIndex: core.configurations.index,

@@ -16,6 +16,7 @@ import { PASSWORD_CHARS_MAX } from "../../service/auth/secrets.nodejs.ts";
 import {
   type Address,
   formatAddress,
+  formatCompactionPolicy,
   isLoopback,
   type ListenTarget,
   type ListenAddress,
@@ -278,8 +279,7 @@ export function formatAsFlags(config: Config): string {
     backupRecipient: config.backupRecipient.map((key) => (/^age1\w+$/.test(key) ? key : "…")),
     restoreTo: config.restoreTo && formatRestorePoint(config.restoreTo),
     historySeconds: config.keepsSmallHistory ? null : config.historySeconds,
-    autoCompaction:
-      policy && `${policy.mode}:${policy.keep}${policy.mode === "periodic" ? "ms" : ""}`,
+    autoCompaction: policy && formatCompactionPolicy(policy),
   };
   return settingKeys
     .filter((key) => shown[key] !== null && !(shown[key] === false && "isSwitch" in settings[key]))

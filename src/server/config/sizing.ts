@@ -119,6 +119,11 @@ function memoryRemedy(neededBytes: number): string {
     : "give the machine or container more memory";
 }
 
+/** The history that a disk of this size has room for. */
+export function historyBytesMax(diskBytes: number): number {
+  return Math.floor(diskBytes * HISTORY_DISK_SHARE);
+}
+
 /** History is capped to leave disk space for the data. The caps follow the size of the disk. */
 function retentionOf(config: Config, diskBytes: () => number): Retention | null {
   if (config.historySeconds === 0) return null;
@@ -126,7 +131,7 @@ function retentionOf(config: Config, diskBytes: () => number): Retention | null 
     ageMs: config.historySeconds * 1_000,
     keepsSmallHistory: config.keepsSmallHistory,
     get bytesMax(): number {
-      return Math.floor(diskBytes() * HISTORY_DISK_SHARE);
+      return historyBytesMax(diskBytes());
     },
     get scarceBytesMax(): number {
       return Math.min(SCARCE_HISTORY_BYTES_MAX, Math.floor(diskBytes() * DISK_SHARE));

@@ -266,6 +266,10 @@ export function compactionPolicy() {
   return parsedBy(parse, "use periodic:<time> or revision:<count>, such as periodic:8h");
 }
 
+export function formatCompactionPolicy({ mode, keep }: CompactionPolicy): string {
+  return `${mode}:${keep}${mode === "periodic" ? "ms" : ""}`;
+}
+
 /** Parses a comma-separated list. `read` returns null for an invalid item. */
 function list<T>(read: (part: string) => T | null, must: string) {
   return parsedBy((text): readonly T[] | null => parseList(text, read), must);

@@ -1,6 +1,7 @@
 /**
  * Sets the cluster's quota to the smallest capacity of its members. The leader collects the
- * capacities and writes the quota to the log, so that all nodes reject the same writes.
+ * capacities and writes the quota to the log, so that all nodes reject the same writes. It lowers
+ * the quota only as far as quota-lowering.ts allows.
  *
  * If the members whose disks are not known to be low are a quorum, the leader hands over to one of
  * them in two cases:
@@ -17,17 +18,23 @@ import { isQuorum } from "../../core/raft/quorum.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import type { NodeId, Term } from "../../core/raft/types.ts";
+import type { SharedSettings } from "../../net/peer/wire/report-codec.ts";
+import { type LoweredStore, nextQuota } from "./quota-lowering.ts";
+import { smallQuotaMessage } from "./settings-messages.ts";
 
 export interface QuotaManagerDeps {
   readonly node: Pick<RaftNode<unknown>, "submit" | "status" | "transfer">;
-  readonly store: Pick<KvStore, "quota" | "format" | "usedBytes">;
+  readonly store: LoweredStore & Pick<KvStore, "usedBytes">;
   readonly clock: Clock;
   /** Whether only clients may compact the history. The leader's setting applies. */
   readonly keepsHistory: boolean;
   /** Whether the operator has set a quota. The leader's setting applies. */
   readonly isQuotaSet: boolean;
-  /** Whether that quota was set through etcd's flag. The leader's setting applies. */
+  /** Whether that quota was set through etcd's flag. */
   readonly countsLikeEtcd?: boolean;
+  /** See `MemberSettings.of`. */
+  readonly memberSettings: { of(id: NodeId): SharedSettings | null | undefined };
+  readonly warn?: (line: string) => void;
   readonly timeouts: Pick<Timeouts, "absenceMs" | "silenceMs" | "requestMs">;
 }
 
@@ -36,6 +43,8 @@ export interface MemberCapacity {
   /** Null if the member did not respond. */
   readonly capacity: Quota | null;
 }
+
+type KnownCapacity = Quota & { readonly id: NodeId };
 
 /**
  * The first quota is at least this multiple of the existing data's size, so that the usage starts
@@ -49,6 +58,8 @@ export class QuotaManager {
   #term: Term | null = null;
   #termStartedAt = 0 as Millis;
   #nextTransferAt = 0;
+  /** The last warning about a held quota; null while the quota is not held. */
+  #warning: string | null = null;
 
   constructor(deps: QuotaManagerDeps) {
     this.#deps = deps;
@@ -62,13 +73,14 @@ export class QuotaManager {
       this.#capacities.clear();
       this.#term = term;
       this.#termStartedAt = now;
+      this.#warning = null;
     }
-    const capacities: Quota[] = [];
+    const capacities: KnownCapacity[] = [];
     for (const { id, capacity } of responses) {
       if (capacity !== null) this.#capacities.set(id, { capacity, at: now });
       const known = this.#capacities.get(id);
       if (known !== undefined && now - known.at < this.#deps.timeouts.absenceMs)
-        capacities.push(known.capacity);
+        capacities.push({ ...known.capacity, id });
     }
     // A new leader raises the quota only when it knows the capacity of every member.
     const isComplete =
@@ -79,23 +91,57 @@ export class QuotaManager {
     // Version 0.1 would exit on a quota command.
     if (mayIncludeFirstRelease(store)) return;
     const { quota } = store;
-    const smallest = smallestCapacity(isComplete ? capacities : [...capacities, quota]);
+    const limits: readonly Quota[] = isComplete ? capacities : [...capacities, quota];
+    const smallest = smallestCapacity(limits);
+    const largestBytes = Math.max(...limits.map(({ bytes }) => bytes));
     const isDiskLow = smallest.isDiskLow && !this.#bypassLowDisks(now);
-    const wanted = this.#coverExistingData({ ...smallest, isDiskLow });
+    // An earlier leader may hold the quota for a member that has not responded yet.
+    const mayBeHeld = !isComplete && quota.keepsHistory === true;
     // Members that support only format 1 cannot decode this flag.
-    const keepsHistory = this.#deps.keepsHistory && store.format > 1;
-    const countsLikeEtcd = this.#deps.countsLikeEtcd === true && store.format >= FORMAT_4;
-    const isSame = wanted.bytes === quota.bytes && wanted.isDiskLow === quota.isDiskLow;
-    const hasSameFlags =
-      keepsHistory === (quota.keepsHistory ?? false) &&
-      countsLikeEtcd === (quota.countsLikeEtcd ?? false) &&
-      wanted.isInherited === quota.isInherited;
-    if (isSame && hasSameFlags) return;
-    const flags = {
+    const keepsHistory = (this.#deps.keepsHistory && store.format > 1) || mayBeHeld;
+    const limiting = capacities.filter(({ bytes }) => bytes === smallest.bytes);
+    const countsLikeEtcd = this.#countsLikeEtcd(limiting) && store.format >= FORMAT_4;
+    const wanted: Quota = {
+      ...this.#coverExistingData({ ...smallest, isDiskLow }),
       ...(keepsHistory && { keepsHistory }),
       ...(countsLikeEtcd && { countsLikeEtcd }),
     };
-    this.#submit({ type: "quota", ...wanted, ...flags });
+    const pendingBytes = this.#deps.node.status().unappliedBytes;
+    const next = nextQuota(store, { wanted, largestBytes, pendingBytes });
+    if (next.isHeld) this.#warnOfHeldQuota(limiting);
+    else this.#warning = null;
+    if (!isSameQuota(next.quota, quota)) this.#submit({ type: "quota", ...next.quota });
+  }
+
+  /**
+   * A quota is counted in the unit of the members that set it. Otherwise a leader without etcd's
+   * flag could triple the usage. While a member's unit is unknown, etcd's unit stays.
+   */
+  #countsLikeEtcd(limiting: readonly KnownCapacity[]): boolean {
+    const { store, node, memberSettings, countsLikeEtcd: isOwnUnit = false } = this.#deps;
+    const byDefault = isOwnUnit || store.quota.countsLikeEtcd === true;
+    if (limiting.length === 0) return byDefault;
+    const self = node.status().id;
+    return limiting.some(({ id, bytes }) => {
+      if (id === self) return isOwnUnit;
+      const reported = memberSettings.of(id)?.quota;
+      return reported?.bytes === bytes ? reported.countsLikeEtcd : byDefault;
+    });
+  }
+
+  /** Waits for the reports of the small members, which name their settings. */
+  #warnOfHeldQuota(limiting: readonly KnownCapacity[]): void {
+    const { memberSettings, warn } = this.#deps;
+    const small = limiting.flatMap(({ id, bytes }) => {
+      const settings = memberSettings.of(id);
+      const isReported = settings === null || settings?.quota.bytes === bytes;
+      return isReported ? [{ id, quota: settings?.quota ?? null }] : [];
+    });
+    if (small.length === 0) return;
+    const cause = smallQuotaMessage(small);
+    const line = `writes that add data are refused, to keep the history: ${cause}`;
+    if (line !== this.#warning) warn?.(line);
+    this.#warning = line;
   }
 
   /**
@@ -153,4 +199,9 @@ function smallestCapacity(capacities: readonly Quota[]): Quota {
     bytes: Math.min(...capacities.map(({ bytes }) => bytes)),
     isDiskLow: capacities.some(({ isDiskLow }) => isDiskLow),
   };
+}
+
+function isSameQuota(a: Quota, b: Quota): boolean {
+  const fields = ["bytes", "isDiskLow", "keepsHistory", "isInherited", "countsLikeEtcd"] as const;
+  return fields.every((field) => a[field] === b[field]);
 }

@@ -6,11 +6,13 @@ import {
   type NodeEvent,
   type NodeReport,
   QUARANTINED,
+  QUOTA_NEARLY_FULL,
   type UploadClaim,
 } from "../../net/peer/wire/report-codec.ts";
 import type { ConsistencyCheck } from "./consistency-check.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 import type { ClientRequestStats } from "./client-request-stats.ts";
+import type { MemberSettings } from "./member-settings.ts";
 import type { Members } from "./members.ts";
 import { isQuotaNearlyFull, type QuotaUsage } from "./space-warning.ts";
 
@@ -34,6 +36,7 @@ export interface StoreTotals extends QuotaUsage {
 /** The parts of the service that reports read. */
 export interface ReportedService {
   readonly members: Pick<Members, "view">;
+  readonly memberSettings: Pick<MemberSettings, "own">;
   readonly load: ClientRequestStats;
   readonly timeouts: Pick<Timeouts, "silenceMs">;
   readonly consistencyCheck: ConsistencyCheck;
@@ -107,6 +110,7 @@ export class SelfReport {
       archivedIndex: service.backups.scheduled?.archivedIndex ?? null,
       uploadClaim: service.backups.scheduled?.uploadClaim ?? null,
       members: service.members.view().members.map(({ name, peerUrl }) => ({ name, peerUrl })),
+      settings: service.memberSettings.own,
     };
   }
 
@@ -128,7 +132,7 @@ export class SelfReport {
     const usage = service.storeStatus();
     // Only the member with the smallest capacity, which sets the quota, reports this.
     const isLimit = bytes <= usage.quota.bytes && isQuotaNearlyFull(usage);
-    return isLimit ? "its quota for keys is nearly used up" : null;
+    return isLimit ? QUOTA_NEARLY_FULL : null;
   }
 }
 

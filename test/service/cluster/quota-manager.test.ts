@@ -26,6 +26,7 @@ class Fixture {
   readonly deps = {
     keepsHistory: false,
     isQuotaSet: false,
+    memberSettings: { of: () => undefined },
     formatOf: (id: NodeId) => this.formats[this.members.indexOf(id)] ?? null,
     node: {
       currentMembers: () => ({
@@ -35,6 +36,7 @@ class Fixture {
       }),
       status: () => ({
         id: "n1",
+        unappliedBytes: 0,
         configuration: configurationOf({ voters: this.members }),
         followers: this.members.map((id, at) => ({ id, matchIndex: at, keepsUp: true })),
       }),
@@ -256,6 +258,7 @@ test("a quota set by etcd's flag uses etcd's accounting once all members support
   fixture.formats = [FORMAT, FORMAT, FORMAT];
   fixture.report(capacities);
   expect(fixture.report(capacities)).toEqual({ ...capacity(9), countsLikeEtcd: true });
-  fixture.keeper = new QuotaManager(fixture.deps);
+  const memberSettings = { of: () => ({ quota: { bytes: 9, countsLikeEtcd: false } }) };
+  fixture.keeper = new QuotaManager({ ...fixture.deps, memberSettings });
   expect(fixture.report(capacities)).toEqual(capacity(9));
 });

@@ -20,6 +20,8 @@ export interface Retention {
   readonly scarceBytesMax?: number;
   /** Whether history older than `ageMs` is also kept, within the limits of `SMALL_HISTORY`. */
   readonly keepsSmallHistory?: boolean;
+  /** The largest quota of a member, by which small history is measured. */
+  readonly largestQuotaBytes?: number;
 }
 
 /**
@@ -48,7 +50,8 @@ export function compactionDue(
     ? revisionBySize(keyspace, scarceBytesMax)
     : revisionByDisk(keyspace, bytesMax);
   const byAge = ages.olderThan(ageMs);
-  const kept = retention.keepsSmallHistory ? smallHistoryStart(state, ages) : byAge;
+  const quotaBytes = Math.max(quota.bytes, retention.largestQuotaBytes ?? 0);
+  const kept = retention.keepsSmallHistory ? smallHistoryStart(state, ages, quotaBytes) : byAge;
   const revision = Math.max(Math.min(byAge, kept), bySize);
   return revision > Math.max(keyspace.compactRevision, 1) ? revision : null;
 }
@@ -57,13 +60,17 @@ export function compactionDue(
  * Returns the oldest revision within the limits of `SMALL_HISTORY`. If revision times are recorded,
  * they determine the age. Otherwise the age counts only from this node's last start.
  */
-function smallHistoryStart(state: ReplicatedState, { clusterTime, olderThan }: Ages): number {
-  const { keyspace, times, quota } = state;
+function smallHistoryStart(
+  state: ReplicatedState,
+  { clusterTime, olderThan }: Ages,
+  quotaBytes: number,
+): number {
+  const { keyspace, times } = state;
   const { ageMs, quotaShare, bytesMax } = SMALL_HISTORY;
   const now = times.clocks.timeAt(times.clocks.after(clusterTime));
   const byAge =
     now === null ? olderThan(ageMs) : times.before(now - ageMs + 1, keyspace.revision)?.first;
-  const bySize = revisionBySize(keyspace, Math.min(bytesMax, quota.bytes * quotaShare));
+  const bySize = revisionBySize(keyspace, Math.min(bytesMax, quotaBytes * quotaShare));
   return Math.max(byAge ?? 0, bySize);
 }
 

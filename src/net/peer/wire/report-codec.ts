@@ -10,6 +10,8 @@ import { sharedBytes, tuple } from "./wire.ts";
 
 /** The `trouble` of a quarantined node. Every version reports this text, so it never changes. */
 export const QUARANTINED = "its state differs from the majority's";
+/** The `trouble` of a node whose capacity limits the cluster. Other versions compare this text. */
+export const QUOTA_NEARLY_FULL = "its quota for keys is nearly used up";
 
 const number = z.number().nonnegative();
 
@@ -43,6 +45,16 @@ const uploadClaim = z.object({
   isHeld: z.boolean(),
   /** The time since its previous upload failed; null if that succeeded. */
   failedAgoMs: number.nullable(),
+});
+
+/** The settings of a member that affect the others. */
+const sharedSettings = z.object({
+  /** `source` names the setting, as in "set by --quota-bytes". */
+  quota: z.object({ bytes: number, source: z.string(), countsLikeEtcd: z.boolean() }),
+  /** The history that the member's disk has room for. */
+  historyBytesMax: number,
+  /** The values that decide when data is deleted, by flag. It omits those without any effect. */
+  retention: z.record(z.string(), z.string()),
 });
 
 const nodeReport = z.object({
@@ -80,10 +92,13 @@ const nodeReport = z.object({
   events: z.array(event).readonly(),
   /** The peer URLs of all members known to the node. Older versions omit it. */
   members: z.array(member).readonly().default([]),
+  /** Releases before 0.12.0 omit it. */
+  settings: sharedSettings.optional(),
 });
 
 export type NodeEvent = z.output<typeof event>;
 export type UploadClaim = z.output<typeof uploadClaim>;
+export type SharedSettings = z.output<typeof sharedSettings>;
 export type NodeReport = z.output<typeof nodeReport>;
 
 export const reportReply = mapped(

@@ -1,0 +1,186 @@
+/**
+ * The settings of all members that affect the others, from their reports. The leader polls them.
+ * Other nodes fetch them only to explain a refused write.
+ */
+import type { RaftNode } from "../../core/driver/node.ts";
+import { mayGrow } from "../../core/kv/quota.ts";
+import type { KvStore } from "../../core/kv/store.ts";
+import { membersOf } from "../../core/raft/membership.ts";
+import type { NodeId, Term } from "../../core/raft/types.ts";
+import type { Clock, Millis } from "../../lib/clock.ts";
+import type { Timeouts } from "../../lib/timeouts.ts";
+import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
+import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
+import { QUOTA_NEARLY_FULL, type SharedSettings } from "../../net/peer/wire/report-codec.ts";
+import { ServiceError } from "../../net/request/errors.ts";
+import { isMuchSmaller } from "./quota-lowering.ts";
+import type { MemberCapacity } from "./quota-manager.ts";
+import { retentionWarnings, smallQuotaMessage } from "./settings-messages.ts";
+
+export type { SharedSettings };
+
+/** The sizes of a member from which its limits on the history follow. */
+export interface SizeLimits {
+  /** The history that its disk has room for. */
+  readonly historyBytes: number;
+  readonly quotaBytes: number;
+}
+
+export interface MemberSettingsDeps {
+  readonly node: Pick<RaftNode<unknown>, "currentMembers">;
+  readonly store: Pick<KvStore, "quota" | "alarms" | "guard">;
+  readonly calls: Pick<PeerCalls, "report">;
+  readonly leaders: { readonly self: NodeId };
+  readonly clock: Clock;
+  readonly timeouts: Pick<Timeouts, "peerMs">;
+  /** This node's settings. If omitted, it fetches none from the other members. */
+  readonly sharedSettings?: () => SharedSettings;
+  readonly warn?: (line: string) => void;
+}
+
+interface Known {
+  /** Null for a release that reports no settings. */
+  readonly settings: SharedSettings | null;
+  /** Whether the member has reported that its capacity limits the cluster. */
+  readonly isLimit: boolean;
+}
+
+interface Fetch {
+  readonly at: Millis;
+  readonly done: Promise<void>;
+}
+
+/** How often the leader fetches the settings, unless a member is new or has another capacity. */
+const POLL_INTERVAL_MS = 5_000;
+/** A burst of refused writes causes one call to each member in this time. */
+const FETCH_INTERVAL_MS = 1_000;
+const UNLIMITED: SizeLimits = {
+  historyBytes: Number.MAX_SAFE_INTEGER,
+  quotaBytes: Number.MAX_SAFE_INTEGER,
+};
+
+export class MemberSettings {
+  readonly #deps: MemberSettingsDeps;
+  /** The last report of each other member. It stays while the member does not respond. */
+  readonly #known = new Map<NodeId, Known>();
+  /** The last capacity that each member sent to this node as the leader. All releases send it. */
+  #capacities = new Map<NodeId, number>();
+  #lastFetch: Fetch | null = null;
+  /** The latest poll of this node as the leader. */
+  #poll: { readonly term: Term; readonly at: Millis } | null = null;
+  /** The term and the warnings of the latest poll that has ended. */
+  #polled: { readonly term: Term; readonly warnings: readonly string[] } | null = null;
+
+  constructor(deps: MemberSettingsDeps) {
+    this.#deps = deps;
+  }
+
+  get own(): SharedSettings | undefined {
+    return this.#deps.sharedSettings?.();
+  }
+
+  /** Null if the member's release reports no settings, and undefined if it has not responded. */
+  of(id: NodeId): SharedSettings | null | undefined {
+    return id === this.#deps.leaders.self ? this.own : this.#known.get(id)?.settings;
+  }
+
+  /** Called by the leader in each round. Warns once in a term of each difference in retention. */
+  onRound(term: Term, responses: readonly MemberCapacity[]): void {
+    const { clock, store, warn } = this.#deps;
+    if (this.own === undefined) return;
+    this.#capacities = new Map(
+      responses.map(({ id, capacity }) => [id, capacity?.bytes ?? this.#capacities.get(id) ?? 0]),
+    );
+    const now = clock.now();
+    const isChanged = responses.some(({ id, capacity }) => {
+      const settings = this.of(id);
+      return capacity !== null && settings !== null && settings?.quota.bytes !== capacity.bytes;
+    });
+    const intervalMs = isChanged ? FETCH_INTERVAL_MS : POLL_INTERVAL_MS;
+    if (this.#poll?.term === term && now - this.#poll.at < intervalMs) return;
+    this.#poll = { term, at: now };
+    const compare = (): void => {
+      const warnings = retentionWarnings(this.#all());
+      const logged = this.#polled?.term === term ? this.#polled.warnings : [];
+      for (const line of warnings) if (!logged.includes(line)) warn?.(line);
+      this.#polled = { term, warnings };
+    };
+    this.#fetch().done.then(compare).catch(store.guard.reporter("the comparison of settings"));
+  }
+
+  /** The largest limits of any member. They are infinite until the leader of `term` has asked. */
+  largestLimits(term: Term): SizeLimits {
+    if (this.own !== undefined && this.#polled?.term !== term) return UNLIMITED;
+    const all = [...this.#all().values()];
+    return {
+      historyBytes: Math.max(0, ...all.map(({ historyBytesMax }) => historyBytesMax)),
+      quotaBytes: Math.max(0, ...this.#capacities.values()),
+    };
+  }
+
+  /**
+   * The error for a write that the quota has refused, if that quota is too small only because of
+   * some members. Otherwise null. Resolves by the deadline.
+   */
+  async explainNoSpace(deadline: Millis): Promise<ServiceError | null> {
+    const { clock, store, timeouts } = this.#deps;
+    const { own } = this;
+    if (own === undefined || !mayGrow(store)) return null;
+    const { at, done } = this.#fetch();
+    // A member that does not respond must not delay each refusal by a whole timeout.
+    const until = Math.min(deadline, at + timeouts.peerMs / 2);
+    await new Promise<void>((resolve, reject) => {
+      const cancel = clock.after(Math.max(0, until - clock.now()), resolve);
+      done.then(resolve, reject).finally(cancel);
+    });
+    const all = [...this.#all()].map(([id, { quota }]) => ({ id, quota }));
+    const largestBytes = Math.max(...all.map(({ quota }) => quota.bytes));
+    const small = all.filter(
+      ({ quota }) => quota.bytes <= store.quota.bytes && isMuchSmaller(quota.bytes, largestBytes),
+    );
+    // An older member does not report the size of its quota, which is at most the cluster's.
+    const older = [...this.#known]
+      .filter(([, { settings, isLimit }]) => settings === null && isLimit)
+      .filter(() => isMuchSmaller(store.quota.bytes, largestBytes))
+      .map(([id]) => ({ id, quota: null }));
+    const limiting = [...small, ...older];
+    if (limiting.length === 0) return null;
+    const text = `the cluster has no space for this write: ${smallQuotaMessage(limiting)}`;
+    return new ServiceError("NO_SPACE", text);
+  }
+
+  /** The current members whose settings are known. */
+  #all(): ReadonlyMap<NodeId, SharedSettings> {
+    const all = new Map<NodeId, SharedSettings>();
+    for (const id of new Set([...this.#members(), this.#deps.leaders.self])) {
+      const settings = this.of(id);
+      if (settings) all.set(id, settings);
+    }
+    return all;
+  }
+
+  #members(): readonly NodeId[] {
+    return membersOf(this.#deps.node.currentMembers().configuration);
+  }
+
+  #fetch(): Fetch {
+    const at = this.#deps.clock.now();
+    if (this.#lastFetch === null || at - this.#lastFetch.at >= FETCH_INTERVAL_MS)
+      this.#lastFetch = { at, done: this.#fetchReports() };
+    return this.#lastFetch;
+  }
+
+  async #fetchReports(): Promise<void> {
+    const { calls, leaders, timeouts } = this.#deps;
+    const others = this.#members().filter((id) => id !== leaders.self);
+    for (const id of this.#known.keys()) if (!others.includes(id)) this.#known.delete(id);
+    const fetchReport = async (id: NodeId): Promise<void> => {
+      const reply = await calls.report(id, null, timeouts.peerMs).catch(asCallError);
+      if (reply instanceof PeerCallError && !reply.isUnknownPath) return;
+      const report = reply instanceof PeerCallError ? null : reply;
+      const isLimit = report?.trouble === QUOTA_NEARLY_FULL;
+      this.#known.set(id, { settings: report?.settings ?? null, isLimit });
+    };
+    await Promise.all(others.map(fetchReport));
+  }
+}

@@ -1,0 +1,66 @@
+/**
+ * Keeps one member's small capacity from trimming the history of all members.
+ *
+ * `apply` trims the history to the quota. If the data and the history do not fit into the smallest
+ * capacity, the leader therefore *holds* the quota at their size, and lets the history count
+ * against it. Every release then refuses growth, and trims only as a last resort. A held quota
+ * never rises with the usage, so that the last resort still bounds the memory.
+ */
+import type { Quota } from "../../core/kv/commands/command.ts";
+import type { KvStore } from "../../core/kv/store.ts";
+
+export type LoweredStore = Pick<KvStore, "quota" | "format" | "effectOf">;
+
+export interface Lowering {
+  /** The quota for the member with the smallest capacity. */
+  readonly wanted: Quota;
+  /** The largest capacity of a member. All members agree to a quota of this size. */
+  readonly largestBytes: number;
+  /** The size of the writes in the log that will be applied before a new quota. */
+  readonly pendingBytes: number;
+}
+
+export interface QuotaStep {
+  readonly quota: Quota;
+  readonly isHeld: boolean;
+}
+
+/** Equal machines report slightly different sizes of memory, which must not stop any writes. */
+const SIMILAR_SHARE = 15 / 16;
+
+export function isMuchSmaller(bytes: number, largestBytes: number): boolean {
+  return bytes < largestBytes * SIMILAR_SHARE;
+}
+
+/** The quota that comes closest to the wanted one, and trims only what all members would trim. */
+export function nextQuota(store: LoweredStore, lowering: Lowering): QuotaStep {
+  const { wanted, largestBytes, pendingBytes } = lowering;
+  const { quota } = store;
+  const reached = { quota: wanted, isHeld: false };
+  if (wanted.bytes >= largestBytes || !isStricter(wanted, quota)) return reached;
+  const trims = (tried: Quota): boolean => store.effectOf(tried).trimsHistory;
+  const sizeUnder = (tried: Quota): number =>
+    store.effectOf({ ...tried, keepsHistory: true }).usedBytes + pendingBytes;
+  // Members that support only format 1 cannot decode `keepsHistory`.
+  const mayHold = isMuchSmaller(wanted.bytes, largestBytes) && store.format > 1;
+  if (!trims(wanted) && (!mayHold || sizeUnder(wanted) <= wanted.bytes)) return reached;
+
+  const agreed: Quota = {
+    ...wanted,
+    bytes: Math.max(wanted.bytes, Math.min(quota.bytes, largestBytes)),
+    ...(quota.keepsHistory && { keepsHistory: true }),
+    ...(quota.countsLikeEtcd && { countsLikeEtcd: true }),
+  };
+  const bytes = Math.max(wanted.bytes, Math.min(agreed.bytes, sizeUnder(agreed)));
+  const held: Quota = { ...agreed, bytes, keepsHistory: true };
+  // The history first shrinks to what all members allow, because the last resort would leave less.
+  const isHeld = mayHold && !trims(held) && !(agreed.bytes < quota.bytes && trims(agreed));
+  return { quota: isHeld ? held : agreed, isHeld };
+}
+
+/** Whether `next` may trim history that `current` keeps. */
+function isStricter(next: Quota, current: Quota): boolean {
+  const dropsFlag = (flag: "keepsHistory" | "countsLikeEtcd"): boolean =>
+    current[flag] === true && next[flag] !== true;
+  return next.bytes < current.bytes || dropsFlag("keepsHistory") || dropsFlag("countsLikeEtcd");
+}

@@ -1,0 +1,39 @@
+/** The messages about members that differ in a setting. */
+import type { NodeId } from "../../core/raft/types.ts";
+import type { SharedSettings } from "../../net/peer/wire/report-codec.ts";
+
+export interface SmallMember {
+  readonly id: NodeId;
+  /** Null if the member's release does not report it. */
+  readonly quota: SharedSettings["quota"] | null;
+}
+
+/** Names the members whose quota limits the cluster, their settings, and the remedies. */
+export function smallQuotaMessage(members: readonly SmallMember[]): string {
+  const causes = members.map(({ id, quota }) =>
+    quota === null
+      ? `${id} has a smaller quota than other members (--quota-bytes or --quota-backend-bytes)`
+      : `${id} has a smaller quota than other members (${quota.bytes} bytes, ${quota.source})`,
+  );
+  return (
+    `${causes.join(", and ")}. Raise that quota, remove that member, or delete keys and compact ` +
+    "the history"
+  );
+}
+
+/** One warning for each setting for retention in which the members differ. */
+export function retentionWarnings(members: ReadonlyMap<NodeId, SharedSettings>): string[] {
+  const flags = new Set([...members.values()].flatMap(({ retention }) => Object.keys(retention)));
+  return [...flags].flatMap((flag) => {
+    const values = [...members].flatMap(([id, { retention }]) => {
+      const value = retention[flag];
+      return value === undefined ? [] : [{ id, value }];
+    });
+    if (new Set(values.map(({ value }) => value)).size === 1) return [];
+    const list = values.map(({ id, value }) => `${id}: ${value}`).join(", ");
+    return (
+      `the members differ in ${flag} (${list}), so one may delete what the others would keep: ` +
+      "give all members the same value"
+    );
+  });
+}

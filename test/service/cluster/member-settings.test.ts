@@ -1,0 +1,134 @@
+/** What a node learns from the settings that the other members report. */
+import { expect, test } from "vitest";
+import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
+import { FORMAT } from "../../../src/core/kv/format.ts";
+import { KvStore } from "../../../src/core/kv/store.ts";
+import { configurationOf } from "../../../src/core/raft/membership.ts";
+import type { NodeId, Term } from "../../../src/core/raft/types.ts";
+import type { Millis } from "../../../src/lib/clock.ts";
+import { QUOTA_NEARLY_FULL } from "../../../src/net/peer/wire/report-codec.ts";
+import { configFrom } from "../../../src/server/config/config.ts";
+import { sharedSettingsOf } from "../../../src/server/config/shared-settings.ts";
+import { MemberSettings } from "../../../src/service/cluster/member-settings.ts";
+
+const GIB = 1024 ** 3;
+const IDS = ["n1", "n2", "n3"] as NodeId[];
+
+function settingsOf(
+  given: Record<string, string> = {},
+  { diskBytes = 64 * GIB, isEtcd = false } = {},
+) {
+  const raw = (key: string) => (key in given ? { text: given[key], where: key } : null);
+  return sharedSettingsOf(configFrom(raw, { quotaCountsLikeEtcd: isEtcd }), diskBytes);
+}
+
+/** The view of n1. n2 has the same settings, and n3 responds with `third`. */
+function viewOf(own, third: object | Promise<never>) {
+  const store = new KvStore();
+  store.apply(encodeCommand({ type: "format", format: FORMAT }), 1);
+  const state = { now: 0, calls: 0, warnings: [] as string[], timers: [] as (() => void)[] };
+  const settings = new MemberSettings({
+    node: { currentMembers: () => ({ configuration: configurationOf({ voters: IDS }) }) },
+    store,
+    calls: {
+      report: async (id) => {
+        state.calls += 1;
+        return id === "n3" ? third : { settings: own };
+      },
+    },
+    leaders: { self: IDS[0] },
+    clock: {
+      now: () => state.now,
+      after: (_ms, run) => {
+        state.timers.push(run);
+        return () => {};
+      },
+    },
+    timeouts: { peerMs: 1_000 },
+    sharedSettings: () => own,
+    warn: (line) => state.warnings.push(line),
+  });
+  const poll = async (term = 1) => {
+    state.now += 5_000;
+    const capacity = { bytes: own.quota.bytes, isDiskLow: false };
+    settings.onRound(
+      term as Term,
+      IDS.map((id) => ({ id, capacity })),
+    );
+    await new Promise(setImmediate);
+  };
+  const refuse = async (bytes: number, isDiskLow = false) => {
+    store.apply(encodeCommand({ type: "quota", bytes, isDiskLow }), 1);
+    return (await settings.explainNoSpace(60_000 as Millis))?.message ?? null;
+  };
+  return { settings, state, poll, refuse };
+}
+
+const BACKUPS = { backupTo: "/backups" };
+
+test.each([
+  [{}, { historySeconds: "300" }, "--history-seconds (n1: unset, n2: unset, n3: 300)"],
+  [{ autoCompaction: "revision:9" }, { autoCompaction: "revision:5" }, "n3: revision:5)"],
+  [BACKUPS, { ...BACKUPS, backupKeep: "1" }, "--backup-keep (n1: 28, n2: 28, n3: 1)"],
+  [BACKUPS, { ...BACKUPS, backupEvery: "1m" }, "--backup-every (n1: 21600s, n2: 21600s, n3: 60s)"],
+  [BACKUPS, { ...BACKUPS, backupLogEvery: "0" }, "--backup-log-every (n1: 10s, n2: 10s, n3: 0s)"],
+])("the leader warns once in a term if %o meets %o", async (own, other, text) => {
+  const { poll, state } = viewOf(settingsOf(own), { settings: settingsOf(other) });
+  await poll();
+  await poll();
+  expect(state.warnings).toEqual([expect.stringContaining(text)]);
+  await poll(2);
+  expect(state.warnings).toHaveLength(2);
+});
+
+test.each([
+  [
+    "the same interval in another unit",
+    { settings: settingsOf({ ...BACKUPS, backupEvery: "360m" }) },
+  ],
+  ["a member that makes no backups", { settings: settingsOf({ backupKeep: "1" }) }],
+  ["a release that reports no settings", {}],
+])("the leader does not warn of %s", async (_, report) => {
+  const { poll, state } = viewOf(settingsOf(BACKUPS), report);
+  await poll();
+  expect([state.calls, state.warnings]).toEqual([2, []]);
+});
+
+test("a leader limits the history by the largest disk, and not before it has asked", async () => {
+  const { settings, poll } = viewOf(settingsOf({}, { diskBytes: GIB }), { settings: settingsOf() });
+  expect(settings.largestLimits(1 as Term).historyBytes).toBe(Number.MAX_SAFE_INTEGER);
+  await poll();
+  expect(settings.largestLimits(1 as Term).historyBytes).toBe(8 * GIB);
+});
+
+const LARGE = settingsOf({ quotaBytes: "1GiB" });
+
+test.each([
+  [settingsOf({ quotaBytes: "8192" }), "(8192 bytes, set by --quota-bytes)"],
+  [settingsOf({ quotaBytes: "8192" }, { isEtcd: true }), "set by --quota-backend-bytes)"],
+  [settingsOf({ diskQuotaBytes: "16MiB" }, { diskBytes: 2 ** 24 }), "for its --disk-quota-bytes)"],
+])("a refusal names the small member and its setting (%#)", async (settings, text) => {
+  const message = await viewOf(LARGE, { settings }).refuse(settings.quota.bytes);
+  expect(message).toContain("n3 has a smaller quota");
+  expect(message).toContain(text);
+});
+
+test("a refusal names an older member that reports a full quota", async () => {
+  const { refuse } = viewOf(LARGE, { trouble: QUOTA_NEARLY_FULL });
+  expect(await refuse(8_192)).toContain("n3 has a smaller quota");
+  expect(await refuse(GIB)).toBeNull();
+});
+
+test("a refusal names no member if all have the same quota, or if the disks are low", async () => {
+  expect(await viewOf(LARGE, { settings: LARGE }).refuse(GIB)).toBeNull();
+  const settings = settingsOf({ quotaBytes: "8192" });
+  expect(await viewOf(LARGE, { settings }).refuse(8_192, true)).toBeNull();
+});
+
+test("a burst of refusals asks each member once, and does not wait for a frozen one", async () => {
+  const { refuse, state } = viewOf(LARGE, new Promise<never>(() => {}));
+  const refusals = Array.from({ length: 100 }, () => refuse(GIB));
+  for (const run of state.timers) run();
+  expect(new Set(await Promise.all(refusals))).toEqual(new Set([null]));
+  expect(state.calls).toBe(2);
+});
