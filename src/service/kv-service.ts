@@ -1,5 +1,5 @@
 /** One node's service layer, shared by the HTTP and etcd APIs. */
-import type { Clock } from "../lib/clock.ts";
+import type { Clock, Millis } from "../lib/clock.ts";
 import { rangeRequirement, leaseKeyRequirements } from "../core/kv/auth/authorize.ts";
 import type { AccessRefusal } from "../core/kv/auth/users.ts";
 import type { PlainCommand, Quota } from "../core/kv/commands/command.ts";
@@ -21,6 +21,7 @@ import type { AuditLog } from "./audit.ts";
 import { Alarms } from "./alarms.ts";
 import { Backups, type BackupDeps } from "./backups.ts";
 import type { Call } from "../net/request/call.ts";
+import type { ServiceError } from "../net/request/errors.ts";
 import type { Addresses } from "./cluster/cluster-view.ts";
 import { startCompaction, whenPurged } from "./compaction.ts";
 import { ConsistencyCheck } from "./cluster/consistency-check.ts";
@@ -193,7 +194,7 @@ export class KvService {
       permissions,
       readBarrier,
       lanes: { writes: new WriteLane(lane, "writes"), renewals: new WriteLane(lane, "renewals") },
-      onNoSpace: (bytes, deadline) => this.alarms.onRefused(bytes, deadline),
+      onNoSpace: (bytes, deadline) => this.#onNoSpace(bytes, deadline),
       onOverQuota: (message) => (this.space.lastRefusal = message),
       load: this.load,
       valueBytesMax: limits.valueBytesMax,
@@ -221,6 +222,11 @@ export class KvService {
     this.#formatUpgrade = new FormatUpgrade(deps);
     this.requestLimit =
       requestsPerSecond === null ? null : new RequestRateLimit(requestsPerSecond, clock);
+  }
+
+  async #onNoSpace(bytes: number, deadline: Millis): Promise<ServiceError | null> {
+    await this.alarms.onRefused(bytes, deadline);
+    return this.memberSettings.explainNoSpace(deadline);
   }
 
   #createQuotaManager(): QuotaManager {

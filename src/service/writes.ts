@@ -53,8 +53,8 @@ export interface WriterDeps {
   readonly lanes: { readonly writes: WriteLane; readonly renewals: WriteLane };
   readonly clock: Clock;
   readonly valueBytesMax: number;
-  /** Raises the alarm for a write of this size, before its client gets the error. */
-  readonly onNoSpace: (bytes: number, deadline: Millis) => Promise<void>;
+  /** Raises the alarm for a write of this size. Resolves to a more precise error, or to null. */
+  readonly onNoSpace: (bytes: number, deadline: Millis) => Promise<ServiceError | null>;
   /** Called with the error message when a prefix quota refuses a write. */
   readonly onOverQuota?: (message: string) => void;
   readonly load: ClientRequestStats;
@@ -146,7 +146,7 @@ export class Writer {
             return reject(result);
           }
           const raised = this.#deps.onNoSpace(command.length, deadline);
-          return void raised.then(() => reject(result), reject);
+          return void raised.then((precise) => reject(precise ?? result), reject);
         }
         const now = clock.now();
         load.writes.observe(now, now - startedAt);
