@@ -4,6 +4,7 @@ import { combineFailures } from "./call-failures.ts";
 import { recentNow } from "./clock.ts";
 import type { Wait } from "./connection-queue.ts";
 import { isTransient, QuorateError } from "./error.ts";
+import type { HttpRequest } from "./http-client.ts";
 
 /** The minimum wait for an attempt before the next. Normally that is half of the remaining time. */
 const ATTEMPT_MIN_MS = 1_000;
@@ -25,6 +26,13 @@ const UPKEEP_WAIT_SHARE = 1 / 8;
 export const WRITE_RETRY_MAX_MS = 30_000;
 /** The maximum wait for one write attempt, which leaves time for a retry. */
 const WRITE_ATTEMPT_MAX_MS = WRITE_RETRY_MAX_MS / 2;
+/**
+ * The longest time that the timeout header of a write is based on. A node may hold a write until
+ * that timeout, and the cluster must then still have the idempotency key of a retry.
+ */
+export const WRITE_HOLD_MAX_MS = 2 * WRITE_RETRY_MAX_MS;
+/** The longest timeout that a node accepts. */
+const SERVER_TIMEOUT_MAX_MS = 60_000;
 
 /** A call that has no response yet. */
 export interface PendingCall<Body = unknown> {
@@ -73,8 +81,19 @@ export function mayExceedLimit({ lane, endsAt }: PendingCall): boolean {
   return lane === "upkeep" && recentNow() < endsAt;
 }
 
-/** The timeout of the next attempt, and how long it runs alone. */
-export function attemptTimes(pending: PendingCall): { timeoutMs: number; hedgeMs: number } {
+/** The deadline of a call after an attempt that a node may have applied at `sentAt` or later. */
+export function retriesEndOf({ call, endsAt }: PendingCall, sentAt: number): number {
+  return call.kind === "write" ? Math.min(endsAt, sentAt + WRITE_RETRY_MAX_MS) : endsAt;
+}
+
+/**
+ * The timeout of the next attempt, and how long it runs alone without progress. A large write may
+ * take all the remaining time, which `retriesEndOf` has limited after an unknown outcome.
+ */
+export function attemptTimes(
+  pending: PendingCall,
+  { isLarge }: { readonly isLarge: boolean },
+): { timeoutMs: number; hedgeMs: number } {
   const { kind, waitMs = 0 } = pending.call;
   const timeoutMs = Math.ceil(Math.max(1, pending.endsAt - recentNow()));
   if (kind === "once") return { timeoutMs, hedgeMs: timeoutMs };
@@ -86,13 +105,19 @@ export function attemptTimes(pending: PendingCall): { timeoutMs: number; hedgeMs
   }
   if (kind === "write") {
     return {
-      timeoutMs: Math.min(timeoutMs, WRITE_RETRY_MAX_MS),
+      timeoutMs: isLarge ? timeoutMs : Math.min(timeoutMs, WRITE_RETRY_MAX_MS),
       hedgeMs: Math.min(hedgeMs, WRITE_ATTEMPT_MAX_MS),
     };
   }
   // Without an idempotency key, an attempt that outlives its call could undo a later change.
   const mayOverlap = kind === "read" || pending.hedgeMs !== undefined;
   return { timeoutMs: mayOverlap ? timeoutMs : Math.min(timeoutMs, halfMs), hedgeMs };
+}
+
+/** The node's timeout is slightly shorter, so that its error arrives before the client's. */
+export function withTimeoutHeader(request: HttpRequest, ms: number): HttpRequest {
+  const serverMs = Math.max(1, Math.min(Math.floor(ms * 0.9), SERVER_TIMEOUT_MAX_MS));
+  return { ...request, headers: { ...request.headers, "quorate-timeout-ms": String(serverMs) } };
 }
 
 export async function isPendingAfter(attempt: Promise<unknown>, ms: number): Promise<boolean> {

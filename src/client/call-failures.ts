@@ -37,6 +37,12 @@ export function timeoutError({ url }: Endpoint): QuorateError {
   return new QuorateError(`${url}: the request timed out`, facts);
 }
 
+/** Restates the lack of a response to a request whose body was never completed. */
+export function incompleteUploadError(cause: QuorateError): QuorateError {
+  const facts = { code: "NO_ANSWER", outcome: "not_applied", retryable: true, cause } as const;
+  return new QuorateError(`${cause.message} before the upload was complete`, facts);
+}
+
 export function closedError(outcome: Outcome): QuorateError {
   return new QuorateError("the client is closed", { code: "CLOSED", outcome, retryable: false });
 }

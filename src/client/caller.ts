@@ -15,19 +15,36 @@ import {
   latestStartOf,
   mayExceedLimit,
   type PendingCall,
+  retriesEndOf,
   waitOf,
-  WRITE_RETRY_MAX_MS,
+  withTimeoutHeader,
+  WRITE_HOLD_MAX_MS,
 } from "./attempts.ts";
 import type { Call, CallOptions, InternalCallOptions, Lane } from "./call.ts";
-import { closedError, combineFailures, queueTimeoutError, timeoutError } from "./call-failures.ts";
+import {
+  closedError,
+  combineFailures,
+  incompleteUploadError,
+  queueTimeoutError,
+  timeoutError,
+} from "./call-failures.ts";
 import { recentNow } from "./clock.ts";
 import { ConnectionQueue } from "./connection-queue.ts";
 import { type Endpoint, type Identity, parseEndpoint, parseEndpoints } from "./endpoint.ts";
 import { badResponseError, isTransient, QuorateError } from "./error.ts";
-import { HttpClient, type HttpRequest, type HttpResponse, type HttpStream } from "./http-client.ts";
+import {
+  HttpClient,
+  type HttpRequest,
+  type HttpResponse,
+  type HttpStream,
+  withEncodedBody,
+} from "./http-client.ts";
 import { LinkedController } from "./linked-controller.ts";
+import { stalls } from "./progress.ts";
+import { ReadinessProbes } from "./readiness.ts";
 import { backoffMs, pauseWhileOpen, RetryBudget } from "./retries.ts";
 import type { TlsOptions } from "./tls-options.ts";
+import { Upload } from "./upload.ts";
 
 export type { Call, CallOptions } from "./call.ts";
 
@@ -45,8 +62,6 @@ export interface CallerOptions extends TlsOptions, Identity {
 const MAX_CONNECTIONS_DEFAULT = 100;
 /** The size of each further lane as a fraction of the ordinary one. */
 const SIDE_LANE_SHARE = 1 / 2;
-/** The longest timeout that a node accepts. */
-const SERVER_TIMEOUT_MAX_MS = 60_000;
 /** The longest backoff of a release as a fraction of its timeout, so it tries until the end. */
 const RELEASE_BACKOFF_SHARE = 1 / 10;
 
@@ -63,7 +78,15 @@ const NODE_FAILURES = new Set([
 
 type AttemptResult<Body> =
   | { readonly kind: "succeeded"; readonly body: Body }
-  | { readonly kind: "slow" | "failed"; readonly error: QuorateError };
+  /** `slow` continues beside the next attempt. `final` must not be repeated. */
+  | { readonly kind: "slow" | "failed" | "final"; readonly error: QuorateError };
+
+interface AttemptWatch {
+  readonly endpoint: Endpoint;
+  readonly upload: Upload | null;
+  readonly timeoutMs: number;
+  readonly hedgeMs: number;
+}
 
 export class Caller {
   readonly #options: CallerOptions;
@@ -71,6 +94,7 @@ export class Caller {
   readonly #identity: Identity;
   readonly #timeoutMs: number;
   readonly #http: HttpClient;
+  readonly #probes: ReadinessProbes;
   readonly #budget = new RetryBudget();
   readonly #closing = new AbortController();
   readonly #maxConnections: number;
@@ -79,7 +103,6 @@ export class Caller {
   readonly #nodeQueues = new Map<string, ConnectionQueue>();
   /** The index of the endpoint that gets the next request. */
   #turn = 0;
-  #isProbing = false;
 
   /** Throws TypeError if an option is invalid. */
   constructor(options: CallerOptions) {
@@ -91,6 +114,7 @@ export class Caller {
     this.#timeoutMs = validateTimeout("timeoutMs", options.timeoutMs);
     this.#maxConnections = validateInteger("maxConnections", maxConnections, 1);
     this.#http = new HttpClient(options, this.#timeoutMs);
+    this.#probes = new ReadinessProbes(this.#http);
   }
 
   /** The endpoint URLs, without credentials. */
@@ -166,16 +190,15 @@ export class Caller {
         break;
       }
       const turn = slot ?? this.#turn;
-      const retriesEndAt =
-        call.kind === "write" ? recentNow() + WRITE_RETRY_MAX_MS : pending.endsAt;
       const result = await this.#attemptUntilSlow(pending, turn, slot === null ? null : queue);
       if (result.kind === "succeeded") return result.body;
       const { error } = result;
-      if (error.outcome === "unknown") pending.endsAt = Math.min(pending.endsAt, retriesEndAt);
       if (error.code === "UNREACHABLE") pending.unreachable.add(turn);
       else pending.unreachable.clear();
       if (isTransient(error)) this.#failOver(turn);
-      if (result.kind === "failed" && !(await this.#backOff(pending, error))) break;
+      if (result.kind === "slow") continue;
+      failures.push(error);
+      if (result.kind === "final" || !(await this.#backOff(pending, error))) break;
     }
     // A slow attempt may still succeed, and end the call first.
     if (failures.slice(-1).every(isTransient)) await Promise.all(pending.slow);
@@ -198,23 +221,49 @@ export class Caller {
     queue: ConnectionQueue | null,
   ): Promise<AttemptResult<Body>> {
     const endpoint = this.#endpointOf(turn);
-    const { timeoutMs, hedgeMs } = attemptTimes(pending);
-    const attempt = this.#attempt(pending, turn, timeoutMs)
+    const request = withEncodedBody(pending.call);
+    const upload = Upload.of(request.body);
+    const { timeoutMs, hedgeMs } = attemptTimes(pending, { isLarge: upload !== null });
+    const startedAt = recentNow();
+    // No node can apply a request before it has the last chunk.
+    const retriesEnd = (): number => retriesEndOf(pending, upload?.progressAt ?? startedAt);
+    const sent = upload === null ? request : { ...request, upload };
+    const attempt = this.#attempt(pending, sent, { turn, timeoutMs })
       .finally(() => queue?.release(turn))
       .then(parseJsonBody<Body>);
     try {
-      const isSlow = hedgeMs < timeoutMs && (await isPendingAfter(attempt, hedgeMs));
-      if (isSlow && this.#reserveRetry(pending, timeoutError(endpoint), 0)) {
+      const watch = { endpoint, upload, timeoutMs, hedgeMs };
+      if (hedgeMs < timeoutMs && (await this.#isSlow(attempt, watch))) {
         const error = timeoutError(endpoint);
-        keepSlowAttempt(pending, attempt, error);
-        return { kind: "slow", error };
+        const isWithdrawn = upload?.withdraw(error) === true;
+        const endsAt = retriesEnd();
+        if (!isWithdrawn && this.#reserveRetry({ ...pending, endsAt }, error, 0)) {
+          pending.endsAt = endsAt;
+          keepSlowAttempt(pending, attempt, error);
+          return { kind: "slow", error };
+        }
       }
       return { kind: "succeeded", body: await attempt };
     } catch (error) {
       pending.signal.throwIfAborted();
       if (!(error instanceof QuorateError)) throw error;
-      return { kind: "failed", error };
+      if (error.code === "NO_ANSWER" && upload?.withdraw(error) === true) {
+        return { kind: "failed", error: incompleteUploadError(error) };
+      }
+      if (error.outcome === "unknown") pending.endsAt = retriesEnd();
+      // The members are still replicating this copy, and another one would wait behind it.
+      const isReplicating = upload !== null && error.code === "COMMIT_TIMEOUT";
+      return { kind: isReplicating ? "final" : "failed", error };
     }
+  }
+
+  /** A small request is slow after `hedgeMs`, and a large one after that long without progress. */
+  #isSlow(attempt: Promise<unknown>, watch: AttemptWatch): Promise<boolean> {
+    const { endpoint, upload, timeoutMs, hedgeMs } = watch;
+    if (upload === null) return isPendingAfter(attempt, hedgeMs);
+    const isNodeReady = (): Promise<boolean> => this.#probes.isReady(endpoint, hedgeMs);
+    const standstillMs = Math.max(hedgeMs, timeoutMs / 2);
+    return stalls(attempt, { upload, isNodeReady, silenceMs: hedgeMs, standstillMs });
   }
 
   /** Sends a request to one endpoint without retries, and returns the JSON response. */
@@ -235,7 +284,7 @@ export class Caller {
     const send = (combined: AbortSignal) => this.#http.request(endpoint, request, combined);
     const response = this.#withTimeout(
       Math.max(1, endsAt - recentNow()),
-      { endpoint, signal },
+      { endpoint, signals: [signal] },
       send,
     );
     return parseJsonBody<Body>(await response.finally(() => queue.release(node)));
@@ -334,11 +383,16 @@ export class Caller {
     }
   }
 
-  async #attempt({ call, signal }: PendingCall, turn: number, ms: number): Promise<HttpResponse> {
+  async #attempt(
+    { call: { kind, waitMs = 0 }, signal }: PendingCall,
+    request: HttpRequest,
+    { turn, timeoutMs }: { readonly turn: number; readonly timeoutMs: number },
+  ): Promise<HttpResponse> {
     const endpoint = this.#endpointOf(turn);
-    const { kind: _kind, waitMs = 0, ...request } = call;
-    const response = this.#withTimeout(ms, { endpoint, signal }, (combined) => {
-      return this.#http.request(endpoint, withTimeoutHeader(request, ms), combined);
+    const holdMs = kind === "write" ? Math.min(timeoutMs, WRITE_HOLD_MAX_MS) : timeoutMs;
+    const signals = [signal, request.upload?.withdrawn];
+    const response = this.#withTimeout(timeoutMs, { endpoint, signals }, (combined) => {
+      return this.#http.request(endpoint, withTimeoutHeader(request, holdMs), combined);
     });
     return waitMs > 0 ? response : this.#avoidWhileSilent(response, turn);
   }
@@ -363,27 +417,23 @@ export class Caller {
 
   /** A healthy follower is also silent while its leader is frozen, which may be the next node. */
   async #isNextReady(): Promise<boolean> {
-    if (this.#isProbing || this.#endpoints.length === 1) return false;
+    if (this.#endpoints.length === 1) return false;
     const next = this.#endpointOf((this.#turn + 1) % this.#endpoints.length);
-    this.#isProbing = true;
-    const response = await this.#withTimeout(
-      SILENCE_MS,
-      { endpoint: next, signal: undefined },
-      (signal) => this.#http.request(next, { method: "GET", path: "/readyz" }, signal),
-    ).catch(() => null);
-    this.#isProbing = false;
-    return response !== null;
+    return await this.#probes.isReady(next, SILENCE_MS);
   }
 
-  /** Runs `work` with a signal that aborts after `ms`, on the caller's signal, or on close. */
+  /** Runs `work` with a signal that aborts after `ms`, on one of `signals`, or on close. */
   async #withTimeout<T>(
     ms: number,
-    { endpoint, signal }: { readonly endpoint: Endpoint; readonly signal: AbortSignal | undefined },
+    {
+      endpoint,
+      signals,
+    }: { readonly endpoint: Endpoint; readonly signals: readonly (AbortSignal | undefined)[] },
     work: (combined: AbortSignal) => Promise<T>,
   ): Promise<T> {
     // The request was waiting for a connection or a retry.
     if (this.#closing.signal.aborted) throw closedError("not_applied");
-    const attempt = new LinkedController(this.#closing.signal, signal);
+    const attempt = new LinkedController(this.#closing.signal, ...signals);
     const timer = setTimeout(() => attempt.abort(timeoutError(endpoint)), ms);
     try {
       return await work(attempt.signal);
@@ -393,10 +443,9 @@ export class Caller {
     }
   }
 
-  /** Records a failure, and backs off. Resolves to false if the call must not be retried. */
+  /** Backs off after a failure. Resolves to false if the call must not be retried. */
   async #backOff(pending: PendingCall, error: QuorateError): Promise<boolean> {
     const { failures, call, endsAt, signal } = pending;
-    failures.push(error);
     const isUnsent = error.code === "UNREACHABLE";
     const mayRepeat = call.kind === "once" ? isUnsent : isTransient(error);
     const isRelease = call.kind === "release";
@@ -421,12 +470,6 @@ export class Caller {
     const isFirst = failures.every((each) => each === error || each.code === "UNREACHABLE");
     return (isFirst && NODE_FAILURES.has(error.code)) || this.#budget.spend();
   }
-}
-
-/** The server's timeout is slightly shorter, so that its error arrives before the client's. */
-function withTimeoutHeader(request: HttpRequest, ms: number): HttpRequest {
-  const serverMs = Math.max(1, Math.min(Math.floor(ms * 0.9), SERVER_TIMEOUT_MAX_MS));
-  return { ...request, headers: { ...request.headers, "quorate-timeout-ms": String(serverMs) } };
 }
 
 function parseJsonBody<Body>({ status, body }: HttpResponse): Body {

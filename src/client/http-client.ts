@@ -11,6 +11,7 @@ import { badResponseError, parseError, QuorateError } from "./error.ts";
 import { secureContextOf, type TlsOptions } from "./tls-options.ts";
 import { tlsProblem } from "./tls-problem.ts";
 import { type Agent, createAgent } from "./undici.ts";
+import type { Upload } from "./upload.ts";
 
 export interface HttpRequest {
   readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
@@ -21,6 +22,8 @@ export interface HttpRequest {
   readonly body?: Uint8Array;
   /** A body to send as JSON. */
   readonly json?: object;
+  /** Sends `body` in chunks. */
+  readonly upload?: Upload | null;
   /** Whether the connection is closed after the response, instead of being pooled. */
   readonly closesConnection?: boolean;
 }
@@ -146,14 +149,24 @@ export class HttpClient {
   }
 }
 
-function optionsFor(endpoint: Endpoint, { method, path, json, ...request }: HttpRequest) {
-  const type = json !== undefined && { "content-type": "application/json" };
-  const body = json === undefined ? request.body : JSON.stringify(json);
+/** Replaces `json` by the equivalent `body`. */
+export function withEncodedBody({ json, ...request }: HttpRequest): HttpRequest {
+  if (json === undefined) return request;
+  const headers = { "content-type": "application/json", ...request.headers };
+  return { ...request, headers, body: Buffer.from(JSON.stringify(json)) };
+}
+
+function optionsFor(endpoint: Endpoint, given: HttpRequest) {
+  const request = given.json === undefined ? given : withEncodedBody(given);
+  const { method, path, upload = null } = request;
+  const length = upload !== null && { "content-length": String(upload.length) };
+  // undici accepts any iterable as a body, although its types do not say so.
+  const body = (upload as Uint8Array | null) ?? request.body;
   return {
     method,
     origin: endpoint.origin,
     path: endpoint.path + path,
-    headers: { ...endpoint.headers, ...type, ...request.headers },
+    headers: { ...endpoint.headers, ...request.headers, ...length },
     ...(body !== undefined && { body }),
     ...(request.closesConnection === true && { reset: true }),
   };
