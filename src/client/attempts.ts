@@ -36,7 +36,8 @@ const SERVER_TIMEOUT_MAX_MS = 60_000;
 
 /** A call that has no response yet. */
 export interface PendingCall<Body = unknown> {
-  readonly call: Call;
+  /** What the next attempt sends. */
+  call: Call;
   readonly lane: Lane;
   readonly timeoutMs: number;
   /** The deadline of the call, by `now()`. */

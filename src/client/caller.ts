@@ -4,7 +4,6 @@
  * Reads are always retried. Writes are retried with the same idempotency key, so the cluster
  * applies them at most once. The client does not track the leader, as every node forwards writes.
  */
-import { randomUUID } from "node:crypto";
 import { optional, validateInteger, validateOptions, validateTimeout } from "./arguments.ts";
 import {
   attemptTimes,
@@ -39,6 +38,7 @@ import {
   type HttpStream,
   withEncodedBody,
 } from "./http-client.ts";
+import { mayOmitKey, withIdempotencyKey, withoutIdempotencyKey } from "./idempotency-key.ts";
 import { LinkedController } from "./linked-controller.ts";
 import { stalls } from "./progress.ts";
 import { ReadinessProbes } from "./readiness.ts";
@@ -147,11 +147,10 @@ export class Caller {
    */
   async call<Body>(call: Call, options: InternalCallOptions = {}): Promise<Body> {
     const timeoutMs = this.#begin(options);
-    const key = call.kind === "write" ? { "idempotency-key": randomUUID() } : {};
     const attempts = new LinkedController(options.signal);
     const late = Promise.withResolvers<Body>();
     const pending: PendingCall<Body> = {
-      call: { ...call, headers: { ...call.headers, ...key } },
+      call: withIdempotencyKey(call),
       lane: options.connectionLane ?? "ordinary",
       timeoutMs,
       endsAt: recentNow() + timeoutMs + (call.waitMs ?? 0),
@@ -181,7 +180,7 @@ export class Caller {
   }
 
   async #sendWithRetries<Body>(pending: PendingCall<Body>): Promise<Body> {
-    const { call, signal, failures } = pending;
+    const { signal, failures } = pending;
     for (;;) {
       const queue = this.#queueOf(laneOf(pending));
       const slot = queue === null ? null : (queue.take() ?? (await queue.wait(waitOf(pending))));
@@ -195,6 +194,10 @@ export class Caller {
       const { error } = result;
       if (error.code === "UNREACHABLE") pending.unreachable.add(turn);
       else pending.unreachable.clear();
+      if (mayOmitKey(pending, error)) {
+        pending.call = withoutIdempotencyKey(pending.call);
+        continue;
+      }
       if (isTransient(error)) this.#failOver(turn);
       if (result.kind === "slow") continue;
       failures.push(error);
@@ -203,7 +206,7 @@ export class Caller {
     // A slow attempt may still succeed, and end the call first.
     if (failures.slice(-1).every(isTransient)) await Promise.all(pending.slow);
     signal.throwIfAborted();
-    throw combineFailures(failures, call);
+    throw combineFailures(failures, pending.call);
   }
 
   #queueOf(lane: Lane): ConnectionQueue | null {

@@ -83,7 +83,7 @@ export function refusalError(refused: RefusedResult): ServiceError {
     case "TOO_MANY_REPLIES": {
       const text =
         "the limit of stored idempotency keys is reached: try again in a minute, or without one";
-      return new ServiceError("OVERLOADED", text);
+      return new ServiceError("OVERLOADED", text, { details: { idempotency_cache_full: true } });
     }
     case "NO_SPACE":
       return refused.exceeded === undefined ? noSpace() : overQuota(refused.exceeded);
