@@ -21,6 +21,8 @@ export interface CommonOptions extends TlsFlags, CredentialFlags, OutputFlags {
   readonly timeout: number;
   /** Set by the command: standard input carries its data, so it cannot carry a password. */
   readonly hasDataOnStdin?: boolean;
+  /** Set by the command: the user has not chosen `timeout`, so large transactions may exceed it. */
+  readonly mayExtendTimeout?: boolean;
 }
 
 export interface Session {
@@ -29,6 +31,8 @@ export interface Session {
   readonly caller: Caller;
   /** The endpoints, TLS options and credentials, for creating further clients. */
   readonly access: CallerOptions;
+  /** Whether a large transaction may take longer than the timeout. */
+  readonly mayExtendTimeout: boolean;
   /** The variables that let a child process connect to the same cluster. */
   readonly environment: Readonly<Record<string, string>>;
   readonly output: Output;
@@ -89,6 +93,11 @@ export function withCommonOptions(command: Command, output?: Option): Command {
   return command;
 }
 
+/** Whether neither `--timeout` nor its variable is set. */
+export function hasDefaultTimeout(command: Command): boolean {
+  return command.getOptionValueSource("timeout") === "default";
+}
+
 /** Adds the common options, and examples for the help. */
 export function withExamples(command: Command, ...examples: readonly string[]): Command {
   const lines = examples.map((example) => `  ${example}\n`).join("");
@@ -110,7 +119,7 @@ export function addSubcommand(
  * which defaults to 0. Rejects with CommandError if a request fails.
  */
 export async function withSession(
-  { timeout: timeoutMs, ...flags }: CommonOptions,
+  { timeout: timeoutMs, mayExtendTimeout = false, ...flags }: CommonOptions,
   commandKind: CommandKind,
   work: (session: Session) => Promise<number | void>,
 ): Promise<void> {
@@ -134,7 +143,16 @@ export async function withSession(
   };
   const output = new Output(process.stdout, flags.output);
   try {
-    const session = { client, caller, access, environment, output, passwords, warn };
+    const session = {
+      client,
+      caller,
+      access,
+      mayExtendTimeout,
+      environment,
+      output,
+      passwords,
+      warn,
+    };
     process.exitCode = (await work(session)) ?? EXIT.done;
   } catch (error) {
     const failure = error instanceof QuorateError ? commandError(error, commandKind) : error;

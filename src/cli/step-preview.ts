@@ -1,7 +1,13 @@
 /** Shows the steps of `undo` and `push`, and asks whether to write them. */
 import { Buffer } from "node:buffer";
 import { QuorateError } from "../client/error.ts";
-import type { Send, Step, StepResult, Target } from "../client/undo.ts";
+import {
+  bytesWrittenBy,
+  type Send,
+  type Step,
+  type StepResult,
+  type Target,
+} from "../client/undo.ts";
 import { quotaProblem } from "../client/undo-quotas.ts";
 import { oneLine } from "../lib/text.ts";
 import { CommandError, EXIT } from "./exit.ts";
@@ -29,6 +35,11 @@ export interface Plan {
 
 /** The number of keys that are shown before the question. */
 const PREVIEW_KEYS = 20;
+/** What each MiB of a transaction adds to the default timeout. It allows for about 1 Mbit/s. */
+const EXTRA_MS_PER_MIB = 10_000;
+/** Keeps the timeout valid for a value that is too large for any cluster. */
+const EXTRA_MS_MAX = 240_000;
+const MIB = 1024 * 1024;
 const REASONS: Readonly<Record<Exclude<StepResult, "done">, string>> = {
   changed: "it has changed meanwhile",
   lease_ended: "its lease or TTL has ended",
@@ -39,13 +50,18 @@ const REASONS: Readonly<Record<Exclude<StepResult, "done">, string>> = {
 
 /** Sends transactions as `txnKind`, and all other requests as reads. */
 export function senderOf(
-  { caller }: Pick<Session, "caller">,
+  { caller, mayExtendTimeout }: Pick<Session, "caller" | "mayExtendTimeout">,
   txnKind: "read" | "write" = "write",
 ): Send {
   return (method, path, json) => {
     const kind = path === "/v1/txn" ? txnKind : "read";
-    return caller.call({ kind, method, path, ...(json && { json }) });
+    const timeoutMs = caller.timeoutMs + (mayExtendTimeout ? extraTimeMs(bytesWrittenBy(json)) : 0);
+    return caller.call({ kind, method, path, ...(json && { json }) }, { timeoutMs });
   };
+}
+
+function extraTimeMs(bytes: number): number {
+  return Math.min(Math.floor((bytes / MIB) * EXTRA_MS_PER_MIB), EXTRA_MS_MAX);
 }
 
 /** Prints up to `limit` steps, and counts all. */

@@ -76,7 +76,7 @@ const PAGE_KEYS = 1_000;
 /** The limits of `POST /v1/txn`. */
 const TXN_KEYS_MAX = 128;
 const TXN_JSON_BYTES_MAX = 8 * 1024 * 1024;
-/** The size of one of several transactions. Each must arrive within the request timeout. */
+/** The size of one of several transactions. Other writes can pass between them. */
 const BATCH_BYTES_MAX = 1024 * 1024;
 const TOO_LARGE = 413;
 /** The server takes the ids of the leases of TTLs from this one on. */
@@ -146,13 +146,14 @@ export async function* stepsBetween(
 }
 
 /**
- * Writes the steps, in one transaction if they fit it, and yields the outcome of each. Steps that
- * free space come first, so `readSteps` may be called several times. If it fails or is stopped, a
- * new comparison yields the steps that remain.
+ * Writes the steps, and yields the outcome of each. With `isAtomic`, steps that fit one transaction
+ * are not divided. Steps that free space come first, so `readSteps` may be called several times. If
+ * it fails or is stopped, a new comparison yields the steps that remain.
  */
 export async function* applySteps(
   send: Send,
   readSteps: () => AsyncIterable<Step> | Iterable<Step>,
+  { isAtomic = true }: { readonly isAtomic?: boolean } = {},
 ): AsyncGenerator<Outcome, void, void> {
   const ranks = new Set([0]);
   async function* stepsByRank(): AsyncGenerator<Step, void> {
@@ -166,7 +167,7 @@ export async function* applySteps(
     }
   }
   // A batch spans ranks, so that a small undo is one transaction.
-  yield* applyInOrder(send, stepsByRank());
+  yield* applyInOrder(send, stepsByRank(), { isAtomic });
 }
 
 /** A TTL counts only for the cluster's quota, so a step can free one quota and use another. */
@@ -178,10 +179,11 @@ function rankOf({ bytes, currentBytes, addedTtls }: Step): number {
 async function* applyInOrder(
   send: Send,
   steps: AsyncIterable<Step>,
+  { isAtomic }: { readonly isAtomic: boolean },
 ): AsyncGenerator<Outcome, void> {
   let waiting: Step[] = [];
   let bytes = 0;
-  let isDivided = false;
+  let isDivided = !isAtomic;
   for await (const step of steps) {
     if (step.reason !== undefined) {
       yield { step, result: step.reason };
@@ -216,7 +218,7 @@ export function bytesToWrite(steps: readonly Step[]): number {
   return steps.reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
-/** Divides steps that do not fit one transaction, and keeps their order. */
+/** Divides steps into small transactions, and keeps their order. */
 export function batchesOf(steps: readonly Step[]): Step[][] {
   const batches: Step[][] = [];
   let bytes = 0;
@@ -341,6 +343,29 @@ export function transactionOf(steps: readonly Step[]): {
   readonly success: readonly (object | null)[];
 } {
   return { compare: steps.map(compareOf), success: steps.map(operationOf) };
+}
+
+/** The part of a request's body that `transactionOf` fills with keys and values, in base64. */
+interface PutsJson {
+  readonly success?: readonly { readonly put?: { readonly key: string; readonly value: string } }[];
+}
+
+/** The size of the keys and values that a body of `Send` writes. It is 0 for a read. */
+export function bytesWrittenBy({ success = [] }: PutsJson = {}): number {
+  const sizes = success.map(({ put }) =>
+    put === undefined ? 0 : decodedLength(put.key) + decodedLength(put.value),
+  );
+  return sizes.reduce((sum, bytes) => sum + bytes, 0);
+}
+
+/** Whether a body of `Send` is a transaction that `batchesOf` would have divided. */
+export function exceedsBatch(body: PutsJson = {}): boolean {
+  return (body.success?.length ?? 0) > 1 && bytesWrittenBy(body) > BATCH_BYTES_MAX;
+}
+
+function decodedLength(base64: string): number {
+  const padding = Number(base64.endsWith("=")) + Number(base64.endsWith("=="));
+  return (base64.length / 4) * 3 - padding;
 }
 
 function compareOf({ key, modRevision }: Step) {

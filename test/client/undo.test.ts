@@ -1,6 +1,13 @@
 /** The steps of an undo, against a real node, while other clients interfere. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { applySteps, keysAt, stepsBetween, transactionOf } from "../../src/client/undo.ts";
+import {
+  applySteps,
+  bytesWrittenBy,
+  exceedsBatch,
+  keysAt,
+  stepsBetween,
+  transactionOf,
+} from "../../src/client/undo.ts";
 import { TXN_LENGTH_MAX } from "../../src/core/kv/commands/operation.ts";
 import { JSON_BODY_BYTES_MAX } from "../../src/http/limits.ts";
 import { Prng } from "../../src/lib/random.ts";
@@ -191,6 +198,15 @@ test("steps are one transaction up to the node's limits, and small ones beyond",
   const before = now();
   await apply(steps);
   expect(now()).toBe(before + 1);
+});
+
+test.each([0, 1, 2, 3])("a transaction with %i bytes beyond a batch is measured", (extra) => {
+  const half = 512 * 1024;
+  // Each key has two bytes.
+  const steps = [...creations("a", 1, half - 2), ...creations("b", 1, half - 2 + extra)];
+  const body = transactionOf(steps) as object;
+  expect(bytesWrittenBy(body)).toBe(2 * half + extra);
+  expect(exceedsBatch(body)).toBe(extra > 0);
 });
 
 test("a skipped key does not count towards the transaction", async () => {

@@ -54,6 +54,20 @@ test.skipIf(browserPath === null)("a deleted prefix is repaired in three steps",
   expect(ui.errors).toEqual([]);
 });
 
+test.skipIf(browserPath === null)("a large undo gets the node's longest timeout", async () => {
+  const { browser, url, api } = await start();
+  await api("PUT", "/v1/kv/app/large", { value: "x".repeat(300_000) });
+  await api("DELETE", "/v1/kv/app/large");
+  const ui = await ConsolePage.open(browser, `${url}/ui#/keys?prefix=app/`);
+  await ui.page
+    .locator(".changes li", { hasText: /deleted/ })
+    .getByRole("button")
+    .click();
+  await ui.confirm("Enable editing and undo");
+  expect((await api("GET", "/v1/kv/app/large")).value).toHaveLength(300_000);
+  expect(ui.requests).toContainEqual(expect.stringContaining("/v1/txn?timeout=60s"));
+});
+
 test.skipIf(browserPath === null)("an undo from a row keeps 100 unrelated writes", async () => {
   const { browser, url, api } = await start();
   const put = (value, ...keys) =>

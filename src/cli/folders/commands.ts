@@ -6,7 +6,12 @@ import { CommandError, EXIT } from "../exit.ts";
 import { diffOption } from "../global-options.ts";
 import { requireTerminal } from "../input.ts";
 import { splitAtDashes } from "../child/run-program.ts";
-import { type CommonOptions, withCommonOptions, withSession } from "../session.ts";
+import {
+  type CommonOptions,
+  hasDefaultTimeout,
+  withCommonOptions,
+  withSession,
+} from "../session.ts";
 import { undoCommand } from "../undo/command-line.ts";
 import type { PullFlags } from "./pull.ts";
 import type { PushFlags } from "./push.ts";
@@ -68,7 +73,8 @@ function addPushCommand(program: Command): void {
         undoCommand(command, { prefixes: [prefix], keys: [] }, revision);
       // Imported here, as the other commands start faster without it.
       const { push } = await import("./push.ts");
-      await withSession(flags, flags.dryRun ? "read" : "write", (session) =>
+      const options = { ...flags, mayExtendTimeout: hasDefaultTimeout(command) };
+      await withSession(options, flags.dryRun ? "read" : "write", (session) =>
         push(session, { folder, prefix, commandFor }, flags),
       );
     });

@@ -4,7 +4,12 @@ import { readName } from "../argument-parsers.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { diffOption, identityOption } from "../global-options.ts";
 import { isStandardInput, requireTerminal } from "../input.ts";
-import { type CommonOptions, withCommonOptions, withSession } from "../session.ts";
+import {
+  type CommonOptions,
+  hasDefaultTimeout,
+  withCommonOptions,
+  withSession,
+} from "../session.ts";
 import { readRestorePoint } from "../times.ts";
 import { undoCommand } from "./command-line.ts";
 import type { UndoFlags } from "./run.ts";
@@ -19,7 +24,8 @@ A time is such as 14:05, '2026-05-04 14:05' or '10 minutes ago'; a whole number 
 Keys with a TTL return with the time that they would have left. Locks and elections are left alone.
 So is a key that would have expired, or that another client changes meanwhile. If the result would
 exceed a quota, nothing is written. More than 128 changes or nearly 6 MiB take several
-transactions. If an undo is interrupted, run it again.
+transactions. If an undo is interrupted, run it again. The default timeout grows with the size of
+a transaction.
 
 Examples:
   quorate undo app/ --to 14:05
@@ -49,7 +55,8 @@ export function addUndoCommand(program: Command): void {
     .addOption(identityOption())
     .option("--dry-run", "list every change, and write nothing")
     .addOption(diffOption("show each change of the preview as a unified diff"))
-    .option("--yes", "skip the confirmation");
+    .option("--yes", "skip the confirmation")
+    .option("--no-atomic", "write in batches of 1 MiB, which let other writes pass");
   withCommonOptions(command)
     .addHelpText("after", NOTES)
     .action(async (prefixes: readonly string[], flags: Flags) => {
@@ -66,7 +73,8 @@ export function addUndoCommand(program: Command): void {
       if (!dryRun && !yes) requireTerminal({ hasDataOnStdin });
       // Imported here, as the other commands start faster without it.
       const { undo } = await import("./run.ts");
-      await withSession({ ...flags, hasDataOnStdin }, dryRun ? "read" : "write", (session) =>
+      const options = { ...flags, hasDataOnStdin, mayExtendTimeout: hasDefaultTimeout(command) };
+      await withSession(options, dryRun ? "read" : "write", (session) =>
         undo(session, { ...selection, commandFor }, flags),
       );
     });

@@ -1,9 +1,10 @@
 /** The stages of `quorate undo`: compare, confirm, write and report. */
 import { byteStringToText, textToByteString } from "../../lib/buffer.nodejs.ts";
-import { QuorateError } from "../../client/error.ts";
+import { isTransient, QuorateError } from "../../client/error.ts";
 import {
   applySteps,
   distinctTargets,
+  exceedsBatch,
   keysAt,
   type Send,
   type Step,
@@ -42,6 +43,7 @@ export interface UndoFlags extends SourceFlags {
   readonly dryRun?: boolean;
   readonly diff?: boolean;
   readonly yes?: boolean;
+  readonly atomic: boolean;
 }
 
 export interface UndoSelection extends Selection {
@@ -60,10 +62,13 @@ interface Undo {
   /** The arguments that continue this undo. A time such as `10m` would have moved. */
   readonly again: string;
   readonly showsDiffs: boolean;
+  readonly isAtomic: boolean;
 }
 
 const OLD_NODE_LIMITS =
   "so an undo cannot check quotas, and may skip keys whose TTL has not ended: upgrade it";
+const SLOW_LINK_ADVICE =
+  "on a slow link, add --no-atomic to write in batches of 1 MiB, or raise --timeout";
 
 /** Returns the exit code. Rejects with CommandError, Interrupted, OperatorError or QuorateError. */
 export async function undo(
@@ -80,7 +85,8 @@ export async function undo(
   const again = flags.to === undefined ? "" : ` with --to ${source.revision}`;
   const targets = targetsOf(selection);
   const showsDiffs = flags.diff === true;
-  const job = { session, send, selection, targets, source, before, again, showsDiffs };
+  const isAtomic = flags.atomic;
+  const job = { session, send, selection, targets, source, before, again, showsDiffs, isAtomic };
   await warnOfEmptyTargets(job);
   if (flags.dryRun === true) {
     const plan = planOf(job, () => stepsOf(job));
@@ -142,12 +148,14 @@ async function write(job: Undo, readSteps: () => Steps, signal: AbortSignal): Pr
   const counts = noCounts();
   let isPartial = false;
   // Checked between requests, so that every write that was sent is counted.
-  const send: Send = (...request) => {
+  const send: Send = (method, path, body) => {
     signal.throwIfAborted();
-    return job.send(...request);
+    return job.send(method, path, body).catch((error: unknown) => {
+      throw exceedsBatch(body) ? withSlowLinkAdvice(error) : error;
+    });
   };
   try {
-    for await (const { step, result } of applySteps(send, readSteps)) {
+    for await (const { step, result } of applySteps(send, readSteps, { isAtomic: job.isAtomic })) {
       count(counts, step, result);
       isPartial ||= result === "changed" || result === "too_large" || result === "lease_denied";
       if (result === "done") progress.show(pluralize(writesOf(counts), "key"));
@@ -176,6 +184,15 @@ async function write(job: Undo, readSteps: () => Steps, signal: AbortSignal): Pr
   const text = revert === null ? result : `${result}\nTo revert it: ${revert}`;
   output.print(text, ...summaryOf(job, counts, { revert }));
   return isPartial ? EXIT.partly : EXIT.done;
+}
+
+/** Adds the advice to any error with which a transaction can run out of time. */
+function withSlowLinkAdvice(error: unknown): unknown {
+  if (!(error instanceof QuorateError)) return error;
+  if (!isTransient(error) || error.code === "UNREACHABLE") return error;
+  const { message, code, outcome, retryable, status, details } = error;
+  const facts = { code, outcome, retryable, status, details, cause: error };
+  return new QuorateError(`${message}; ${SLOW_LINK_ADVICE}`, facts);
 }
 
 function revertCommand({ selection, before }: Undo): string {

@@ -1,6 +1,6 @@
 /** Plans and writes an undo with the logic of `quorate undo`, which is served as undo.js. */
 import { request } from "./api.js";
-import { applySteps, keysAt, stepsBetween } from "./undo.js";
+import { applySteps, bytesWrittenBy, keysAt, stepsBetween } from "./undo.js";
 import { quotaProblem } from "./undo-quotas.js";
 import { readHistory } from "./revision-times.js";
 import { refresh, state } from "./store.js";
@@ -10,6 +10,8 @@ import { refresh, state } from "./store.js";
  * A larger plan reads them again.
  */
 const KEPT_BYTES_MAX = 256 * 1024 * 1024;
+/** A larger transaction gets a node's longest timeout, as the members' links may be narrow. */
+const QUICK_BYTES_MAX = 256 * 1024;
 
 /** Yields the keys of `{ key }` or `{ prefix }` at a revision, from the node's own state. */
 function keysOf(target, revision, signal) {
@@ -63,7 +65,8 @@ export async function* applyPlan(plan, signal) {
   const send = async (method, path, body) => {
     // Checked between requests, so that every write that was sent is counted.
     signal.throwIfAborted();
-    const response = await request(path, { method, body, isWrite: true });
+    const query = bytesWrittenBy(body) > QUICK_BYTES_MAX ? "?timeout=60s" : "";
+    const response = await request(path + query, { method, body, isWrite: true });
     revision = response.revision;
     return response;
   };
