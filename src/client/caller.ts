@@ -95,6 +95,7 @@ export class Caller {
   readonly #timeoutMs: number;
   readonly #http: HttpClient;
   readonly #probes: ReadinessProbes;
+  readonly #quorumProbes: ReadinessProbes;
   readonly #budget = new RetryBudget();
   readonly #closing = new AbortController();
   readonly #maxConnections: number;
@@ -114,7 +115,8 @@ export class Caller {
     this.#timeoutMs = validateTimeout("timeoutMs", options.timeoutMs);
     this.#maxConnections = validateInteger("maxConnections", maxConnections, 1);
     this.#http = new HttpClient(options, this.#timeoutMs);
-    this.#probes = new ReadinessProbes(this.#http);
+    this.#probes = new ReadinessProbes(this.#http, "/readyz");
+    this.#quorumProbes = new ReadinessProbes(this.#http, "/readyz/linearizable_read");
   }
 
   /** The endpoint URLs, without credentials. */
@@ -264,7 +266,7 @@ export class Caller {
   #isSlow(attempt: Promise<unknown>, watch: AttemptWatch): Promise<boolean> {
     const { endpoint, upload, timeoutMs, hedgeMs } = watch;
     if (upload === null) return isPendingAfter(attempt, hedgeMs);
-    const isNodeReady = (): Promise<boolean> => this.#probes.isReady(endpoint, hedgeMs);
+    const isNodeReady = (): Promise<boolean> => this.#quorumProbes.isReady(endpoint, hedgeMs);
     const standstillMs = Math.max(hedgeMs, timeoutMs / 2);
     return stalls(attempt, { upload, isNodeReady, silenceMs: hedgeMs, standstillMs });
   }

@@ -57,7 +57,7 @@ const CONNECT_MAX_MS = 5_000;
 const STREAM_IDLE_TIMEOUT_MS = 45_000;
 /** The idle timeout for other servers. An idle watch of etcd sends nothing. */
 const SILENCE_MAX_MS = 300_000;
-/** Every response of a node has this header. */
+/** Every response of a node's HTTP API has this header. */
 const NODE_HEADER = "quorate-node";
 
 /** An interceptor of undici. With its real type, the published declarations would need undici. */

@@ -13,7 +13,7 @@ const CHECK_SHARE = 1 / 3;
 
 export interface ProgressWatch {
   readonly upload: Upload;
-  /** Probes the node of the attempt. */
+  /** Whether the node of the attempt reaches a quorum now. */
   readonly isNodeReady: () => Promise<boolean>;
   /** How long the upload may stand still while the node is not known to be ready. */
   readonly silenceMs: number;
@@ -21,7 +21,7 @@ export interface ProgressWatch {
   readonly standstillMs: number;
 }
 
-/** Resolves to true if the attempt stalls, and to false if it succeeds first. Rejects as it does. */
+/** Resolves to whether the attempt stalls before it succeeds. Rejects if it fails first. */
 export async function stalls(attempt: Promise<unknown>, watch: ProgressWatch): Promise<boolean> {
   const { upload, isNodeReady, silenceMs, standstillMs } = watch;
   const checkMs = silenceMs * CHECK_SHARE;

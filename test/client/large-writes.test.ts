@@ -26,7 +26,9 @@ type Readiness = "ready" | "not ready" | "frozen";
 async function holdingNode(readiness: Readiness = "ready") {
   const node = { url: "", readiness, probes: 0, writes: [] as ServerResponse[] };
   const server = createServer((request, response) => {
-    if (request.url !== "/readyz") return void node.writes.push(response);
+    if (request.method === "PUT") return void node.writes.push(response);
+    // Like a real node, this one passes `/readyz` for a while after it has lost its quorum.
+    if (request.url === "/readyz" && node.readiness !== "frozen") return respond(response, "");
     node.probes += 1;
     if (node.readiness !== "frozen") respond(response, "", node.readiness === "ready" ? 200 : 503);
   });
