@@ -1,6 +1,6 @@
 /** One node's service layer, shared by the HTTP and etcd APIs. */
 import type { Clock, Millis } from "../lib/clock.ts";
-import { rangeRequirement, leaseKeyRequirements } from "../core/kv/auth/authorize.ts";
+import { rangeRequirement } from "../core/kv/auth/authorize.ts";
 import type { AccessRefusal } from "../core/kv/auth/users.ts";
 import type { PlainCommand, Quota } from "../core/kv/commands/command.ts";
 import type { ClusterIds } from "../core/kv/format.ts";
@@ -47,6 +47,7 @@ import { behindError, noMemoryForResult, refusalError, watchRefused } from "./re
 import type { StoreTotals } from "./cluster/self-report.ts";
 import { type Check, serviceChecks } from "./health.ts";
 import { History } from "./history.ts";
+import { renewLease, type RenewLeaseDeps } from "./renew-lease.ts";
 import { RequestRateLimit } from "./request-rate-limit.ts";
 import { Space } from "./space.ts";
 import { Top } from "./top.ts";
@@ -162,7 +163,7 @@ export class KvService {
   readonly #writer: Writer;
   readonly #quota: QuotaManager;
   readonly #formatUpgrade: FormatUpgrade;
-  readonly #renewals: Renewals;
+  readonly #renewing: RenewLeaseDeps;
   readonly #propagation: Propagation;
   #isCaughtUp = false;
   readonly #caughtUpCallbacks: (() => void)[] = [];
@@ -199,14 +200,15 @@ export class KvService {
       load: this.load,
       valueBytesMax: limits.valueBytesMax,
     });
-    this.#renewals = new Renewals({ writer, clock });
     this.#writer = writer;
     const shared = { ...deps, readBarrier, permissions, writer, scheduler, sessionMs };
     this.reads = new Reads(shared);
     this.history = new History({ ...deps, reads: this.reads });
     const relay = new RenewalRelay({ ...lane, permissions, service: this });
     this.renewalRelay = relay;
-    this.locks = new Locks({ ...shared, lag, renewals: this.#renewals, relay });
+    const renewing = { ...shared, relay, renewals: new Renewals({ writer, clock }) };
+    this.#renewing = renewing;
+    this.locks = new Locks({ ...renewing, lag });
     this.members = new Members({ ...deps, callTimeoutMs, readBarrier, permissions });
     this.backups = new Backups(shared);
     this.top = new Top(shared);
@@ -339,27 +341,8 @@ export class KvService {
   }
 
   /** Renews a lease. Resolves to null if the lease does not exist. */
-  async renew(id: LeaseId, call: Call): Promise<Lease | null> {
-    const renewed = await this.renewalRelay.renew({
-      target: { type: "lease", id },
-      call,
-      // Renewals from many clients share one command, which is not authorized at apply time.
-      caughtUp: this.#readBarrier.waitLinearizable(call),
-      renewHere: async () => {
-        this.permissions.authorize(call, "user", ...leaseKeyRequirements(this.#deps.store, id));
-        this.traffic.onWrite(call, { type: "renew", ids: [id] });
-        const lease = await this.#renewals.renew(id, call.deadline);
-        return lease && { type: "lease", ...lease };
-      },
-    });
-    return (
-      renewed && {
-        id,
-        ttlMs: renewed.ttlMs,
-        deadline: renewed.deadline,
-        isTtlLease: renewed.isTtlLease,
-      }
-    );
+  renew(id: LeaseId, call: Call): Promise<Lease | null> {
+    return renewLease(this.#renewing, id, call);
   }
 
   /**

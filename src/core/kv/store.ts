@@ -27,7 +27,14 @@ import {
   type IncrementalRead,
   unchangedUntil,
 } from "./mvcc/range.ts";
-import { hasAmpleSpace, hasRoom, trimHistory, trimRevision, usedBytes, usedParts } from "./quota.ts";
+import {
+  hasAmpleSpace,
+  hasRoom,
+  trimHistory,
+  trimRevision,
+  usedBytes,
+  usedParts,
+} from "./quota.ts";
 import type { UsedParts } from "./used-parts.ts";
 import { NO_QUOTA, rulesOf, type ReplicatedState } from "./state.ts";
 import { IdempotencyTable } from "./idempotency.ts";
