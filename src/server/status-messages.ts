@@ -86,8 +86,7 @@ export function snapshotMessage(event: SnapshotEvent): string {
 
 const SLOW_LEADER_CAUSES: Readonly<Record<SlowLeaderEvent["cause"], string>> = {
   disk: "the disk of this leader is much slower than those of the other members",
-  uplink: "writes commit late, because the network from this leader to its followers is too slow",
-  downlink: "forwarded writes arrive late, because the network to this leader is too slow",
+  link: "writes are late, because the network between this leader and its followers is too slow",
 };
 
 /** Warns of every handover, and at intervals of a slow leader that stays. */

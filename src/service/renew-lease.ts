@@ -26,7 +26,7 @@ export async function renewLease(
   call: Call,
 ): Promise<Lease | null> {
   const renewed = await relay.renew({
-    target: { type: "lease", id },
+    target: { type: "lease", id: String(id) },
     call,
     // Renewals from many clients share one command, which is not authorized at apply time.
     caughtUp: readBarrier.waitLinearizable(call),

@@ -82,12 +82,12 @@ test("a slow leader warns of each handover with its cause, and seldom that it st
   const lines: string[] = [];
   const report = slowLeaderLogger({ warn: (line) => lines.push(line) } as unknown as Log);
   report({ cause: "disk", successor: "n2" as NodeId });
-  report({ cause: "uplink", successor: "n3" as NodeId });
-  report({ cause: "downlink", successor: null });
-  report({ cause: "downlink", successor: null });
+  report({ cause: "link", successor: "n3" as NodeId });
+  report({ cause: "link", successor: null });
+  report({ cause: "link", successor: null });
   expect(lines).toEqual([
     expect.stringMatching(/disk .* over to n2$/),
-    expect.stringMatching(/network from this leader .* over to n3$/),
-    expect.stringMatching(/network to this leader .* add bandwidth$/),
+    expect.stringMatching(/network between .* over to n3$/),
+    expect.stringMatching(/network between .* add bandwidth$/),
   ]);
 });

@@ -97,7 +97,7 @@ export function trimHistory(state: ReplicatedState): void {
 }
 
 /** The revision up to which the next command trims the history, or null if the history fits. */
-export function trimRevision(state: ReplicatedState): number | null {
+function trimRevision(state: ReplicatedState): number | null {
   const { keyspace, quota } = state;
   if (quota.keepsHistory && usedBytes(state) <= quota.bytes * FIXED_RULES.keptQuotasMax)
     return null;
@@ -186,4 +186,13 @@ function addedByPut(
   const keepsLease = lease.kind === "keep" || lease.kind === "mustKeep";
   const endsTtl = !keepsLease && state.leases.findIncludingHidden(live.lease ?? 0)?.isTtlLease;
   return Math.max(0, added - versionBytes(live) - (endsTtl ? FIXED_RULES.leaseBytes : 0));
+}
+
+/** What the state would amount to under another quota. */
+export function effectOf(
+  state: ReplicatedState,
+  quota: ReplicatedState["quota"],
+): { readonly usedBytes: number; readonly trimsHistory: boolean } {
+  const changed = { ...state, quota };
+  return { usedBytes: usedBytes(changed), trimsHistory: trimRevision(changed) !== null };
 }

@@ -27,14 +27,7 @@ import {
   type IncrementalRead,
   unchangedUntil,
 } from "./mvcc/range.ts";
-import {
-  hasAmpleSpace,
-  hasRoom,
-  trimHistory,
-  trimRevision,
-  usedBytes,
-  usedParts,
-} from "./quota.ts";
+import { effectOf, hasAmpleSpace, hasRoom, trimHistory, usedBytes, usedParts } from "./quota.ts";
 import type { UsedParts } from "./used-parts.ts";
 import { NO_QUOTA, rulesOf, type ReplicatedState } from "./state.ts";
 import { IdempotencyTable } from "./idempotency.ts";
@@ -219,10 +212,8 @@ export class KvStore {
     return usedParts(this.state);
   }
 
-  /** What the current state would amount to under another quota. */
-  effectOf(quota: Quota): { readonly usedBytes: number; readonly trimsHistory: boolean } {
-    const state = { ...this.state, quota };
-    return { usedBytes: usedBytes(state), trimsHistory: trimRevision(state) !== null };
+  effectOf(quota: Quota): ReturnType<typeof effectOf> {
+    return effectOf(this.state, quota);
   }
 
   /** Whether the command would currently pass the quota check. Idempotent replays always do. */

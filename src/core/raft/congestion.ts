@@ -4,9 +4,10 @@
  * Writes are *late* if they fail in the queue of a node, or wait for a request timeout. Members
  * before 0.12.0 have no queue, so their writes wait in the log or on their way to the leader.
  *
- * Slow disks also make writes late, so a link must be confirmed as *congested*. Either the transport
- * has a backlog for the follower, or the follower's writes are late although the leader has sent it
- * all entries. A congested minority does not count, because the slow links may be its own.
+ * Slow disks also make writes late, so a link must be confirmed as *congested*. Either the
+ * transport has a backlog for the follower, or the follower's writes are late although the leader
+ * has sent it all entries. A congested minority does not count, because the slow links may be its
+ * own.
  *
  * While its followers report congestion, a leader refuses takeovers, which could go to another slow
  * member.
@@ -66,14 +67,13 @@ export function trackCongestion(core: Core, leader: Leader, stalledMs: number): 
   if (now - leader.proposedAt < peerMs && commitWaitMs(core, leader) >= requestMs)
     leader.lateWritesAt = now;
   if (leader.congestion === null && now - leader.lateWritesAt >= peerMs) return;
-  const hasBacklog = (progress: Progress, id: NodeId): boolean =>
-    progress.mode === "snapshot" || (options.probeBacklog?.(id).ms ?? 0) >= peerMs / 4;
   const isCongested = (progress: Progress, id: NodeId): boolean =>
-    now < progress.forwardsSlowlyUntil || hasBacklog(progress, id);
+    now < progress.forwardsSlowlyUntil ||
+    progress.mode === "snapshot" ||
+    (options.probeBacklog?.(id).ms ?? 0) >= peerMs / 4;
   if (!hasQuorumWithout(core, leader, isCongested)) {
     leader.congestion ??= startCongestion(core, leader);
     leader.congestion.seenAt = now;
-    if (!hasQuorumWithout(core, leader, hasBacklog)) leader.congestion.link = "uplink";
   }
   const { congestion } = leader;
   if (congestion === null) return;
@@ -90,7 +90,7 @@ export function trackCongestion(core: Core, leader: Leader, stalledMs: number): 
 function startCongestion(core: Core, leader: Leader): Congestion {
   const { now } = core;
   const start = { since: now, committedBytes: committedBytes(core, leader) };
-  return { ...start, seenAt: now, link: "downlink", largestBytes: 0, scannedIndex: 0 };
+  return { ...start, seenAt: now, largestBytes: 0, scannedIndex: 0 };
 }
 
 /**

@@ -1,14 +1,10 @@
 /** What nodes track and exchange about a slow leader. slow-leader.ts has the rules. */
 import type { NodeId, Term } from "./types.ts";
 
-/** `uplink`: entries leave too slowly. `downlink`: forwarded writes arrive too slowly. */
-export type SlowLink = "uplink" | "downlink";
-
 /** A period in which every quorum needs a congested link. It begins when writes are late. */
 export interface Congestion extends Period {
   /** When the links were last seen to be congested. */
   seenAt: number;
-  link: SlowLink;
   /** The size of the largest entry of this period, among those up to `scannedIndex`. */
   largestBytes: number;
   scannedIndex: number;
@@ -23,7 +19,7 @@ export interface Period {
 
 /** An event for the operator's log. */
 export interface SlowLeaderEvent {
-  readonly cause: "disk" | SlowLink;
+  readonly cause: "disk" | "link";
   /** Null if the leader stays. */
   readonly successor: NodeId | null;
 }

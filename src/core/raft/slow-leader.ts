@@ -66,7 +66,7 @@ export function resignFromSlowLink(core: Core, leader: Leader, stalledMs: number
   const fastest = isMuchSlower ? series.members.at(-1) : undefined;
   const target = successorOutside(core, leader, series.members) ?? fastest;
   const hasStarted = target !== undefined && startHandover(core, leader, target, series);
-  core.slowLeader = { cause: congestion.link, successor: hasStarted ? target : null };
+  core.slowLeader = { cause: "link", successor: hasStarted ? target : null };
 }
 
 /**
@@ -118,8 +118,8 @@ export function abstainsFromCampaign(core: Core): boolean {
 }
 
 /**
- * If a member of the series is the next leader, it is the fastest, or the others could not elect one
- * of their own. They then count as tried, because a further attempt would only cause an outage.
+ * If a member of the series is the next leader, it is the fastest, or the others could not elect
+ * one of their own. They then count as tried, because a further attempt would only cause an outage.
  */
 export function noteElected(core: Core): void {
   const { resignation } = core;

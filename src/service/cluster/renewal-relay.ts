@@ -8,6 +8,7 @@
 import type { AuthInfo } from "../../core/kv/auth/users.ts";
 import type { Lease } from "../../core/kv/leases.ts";
 import type { LeaseId } from "../../core/kv/mvcc/version.ts";
+import { uint64Of } from "../../lib/bytes.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
@@ -124,7 +125,7 @@ export class RenewalRelay {
     };
     if (target.type === "lock")
       return { type: "lock", ...(await service.locks.renew(target, target.ttlMs, call)) };
-    const lease = await service.renew(target.id, call);
+    const lease = await service.renew(uint64Of(BigInt(target.id)), call);
     return lease && { type: "lease", ...lease };
   }
 

@@ -81,3 +81,15 @@ test("recent results are limited in size, but the newest is always kept", () => 
   waiters.resolveApplied(position(5, 1), record("five"));
   expect(outcomes).toMatchObject({ four: { kind: "unknown" }, five: { kind: "applied" } });
 });
+
+test("proposals of an earlier term are lost once an entry of a later term is applied", () => {
+  waiters.addProposal(position(9, 1), record("old"));
+  waiters.addProposal(position(9, 2), record("new"));
+  waiters.applied(position(4, 1), "of four");
+  expect(outcomes).toEqual({});
+  waiters.applied(position(5, 2), null);
+  waiters.addProposal(position(10, 1), record("late"));
+  expect(outcomes).toEqual({ old: { kind: "lost" }, late: { kind: "lost" } });
+  waiters.applied(position(9, 2), "of new");
+  expect(outcomes.new).toMatchObject({ kind: "applied" });
+});

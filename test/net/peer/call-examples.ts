@@ -134,7 +134,7 @@ export const CALL_EXAMPLES = {
   renew: {
     request: [
       [
-        { author: null, client: "", target: { type: "lease", id: 2n ** 64n - 1n } },
+        { author: null, client: "", target: { type: "lease", id: "18446744073709551615" } },
         {
           author: { user: "caf\xc3\xa9", authRevision: 3, token: "\x00\xff" },
           client: "127.0.0.1",

@@ -1,4 +1,7 @@
-/** A leader gives way to a majority with faster links. Raft and the real transport run together. */
+/**
+ * A leader gives way to a majority with faster links. Raft and the real transport run together. No
+ * queue holds the writes back, as on members before 0.12.0.
+ */
 import { expect, test } from "vitest";
 import { type Member, type NarrowCluster, startCluster } from "./narrow-cluster.ts";
 import { FAST, LAYOUTS, Links } from "./narrow-layouts.ts";
@@ -41,7 +44,7 @@ test.each([
     const isReplaced = () => members.indexOf(leaderOf(cluster)) >= slow;
     await network.run(35_000, isReplaced);
     expect(isReplaced()).toBe(true);
-    expect([...members[0].slowCauses]).toEqual([cause]);
+    expect([...members[0].slowCauses]).toEqual(["link"]);
     await network.run(1_000);
     const leader = leaderOf(cluster);
     const before = leader.committedBytes;
@@ -55,12 +58,12 @@ test("among equally slow members, one leader resigns, and the next one stays", a
   const links = new Links(SLOW, (from) => String(from));
   await using cluster = await startCluster(3, links.topology);
   const stop = keepWriting(cluster, 20_000);
-  await cluster.network.run(60_000);
+  await cluster.network.run(80_000);
   const leader = leaderOf(cluster);
   const { term } = leader.raft.core;
   expect(leader).not.toBe(cluster.members[0]);
-  expect([...leader.slowCauses]).toEqual(["uplink"]);
-  await cluster.network.run(60_000);
+  expect([...leader.slowCauses]).toEqual(["link"]);
+  await cluster.network.run(50_000);
   stop();
   expect([leaderOf(cluster), leader.raft.core.term]).toEqual([leader, term]);
 });
@@ -74,10 +77,11 @@ test("an equally slow successor stays, although it first has one follower less",
   members[0].isDown = true;
   await network.run(15_000);
   members[0].isDown = false;
+  const { term } = leaderOf(cluster).raft.core;
   await network.run(40_000);
   stop();
-  expect([...leaderOf(cluster).slowCauses]).toEqual(["uplink"]);
-  expect(leaderOf(cluster).raft.core.term).toBe(2);
+  expect([...leaderOf(cluster).slowCauses]).toEqual(["link"]);
+  expect(leaderOf(cluster).raft.core.term).toBe(term);
 });
 
 test("a leader stays if its link to a minority is slow", async () => {
@@ -99,20 +103,26 @@ test("a leader stays if its backlog ends by itself", async () => {
   expect([leader.raft.core.term, leader.committedBytes]).toEqual([1, 1_000_000]);
 });
 
-test("among equally slow members, recurring bursts cause one handover", async () => {
-  const links = new Links(SLOW, (from) => String(from));
-  await using cluster = await startCluster(3, links.topology);
-  const stop = keepWriting(cluster, 100);
-  const terms: number[] = [];
-  for (let burst = 0; burst < 4; burst++) {
-    leaderOf(cluster).propose(new Uint8Array(800_000));
-    await cluster.network.run(25_000);
-    terms.push(leaderOf(cluster).raft.core.term);
-  }
-  stop();
-  expect(terms).toEqual([2, 2, 2, 2]);
-  expect(leaderOf(cluster).committedBytes).toBeGreaterThan(3 * 800_000);
-});
+test.each([
+  { length: "short", bytes: 800_000, handovers: 0 },
+  { length: "long", bytes: 1_400_000, handovers: 1 },
+])(
+  "among equals, recurring $length bursts cause $handovers handovers",
+  async ({ bytes, handovers }) => {
+    const links = new Links(SLOW, (from) => String(from));
+    await using cluster = await startCluster(3, links.topology);
+    const stop = keepWriting(cluster, 100);
+    const terms: number[] = [];
+    for (let burst = 0; burst < 4; burst++) {
+      leaderOf(cluster).propose(new Uint8Array(bytes));
+      await cluster.network.run(28_000);
+      terms.push(leaderOf(cluster).raft.core.term);
+    }
+    stop();
+    expect(terms).toEqual(Array(4).fill(1 + handovers));
+    expect(leaderOf(cluster).committedBytes).toBeGreaterThan(3 * bytes);
+  },
+);
 
 test("a successor that has carried the writes gives way if its link becomes slow", async () => {
   const links = new Links(FAST, (from) => String(from));

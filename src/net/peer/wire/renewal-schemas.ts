@@ -1,19 +1,22 @@
 /** The call with which a member that is behind has the leader renew leases and locks. */
-import { byteString, byteStringToBytes, type Uint64, uint64Of } from "../../../lib/bytes.ts";
+import { byteStringToText, textToByteString } from "../../../lib/buffer.nodejs.ts";
+import { byteString, byteStringToBytes } from "../../../lib/bytes.ts";
 import { checked, mapped, type ValueOf } from "../../../lib/codec.ts";
 import { FORWARD_COUNT_MAX } from "./protocol.ts";
 import * as wire from "./wire.ts";
 
-const { bool, fields, list, nullable, text, tuple, uint, variants } = wire;
+const { bool, fields, list, nullable, tuple, uint, variants } = wire;
 
 const bytesAsString = mapped(wire.sharedBytes, byteStringToBytes, (bytes): string =>
   byteString(bytes),
 );
+/** Unlike `wire.text`, it is not limited to ASCII. */
+const text = mapped(bytesAsString, textToByteString, byteStringToText);
 /** A lease id can exceed the safe integers, so it is sent in decimal. */
-const leaseId = mapped(
-  checked(text, (digits) => /^\d{1,20}$/.test(digits) && BigInt(digits) < 2n ** 64n, "not an id"),
-  (id: Uint64): string => String(id),
-  (digits): Uint64 => uint64Of(BigInt(digits)),
+const leaseId = checked(
+  wire.text,
+  (digits) => /^\d{1,20}$/.test(digits) && BigInt(digits) < 2n ** 64n,
+  "not the id of a lease",
 );
 const author = tuple(
   fields({ user: bytesAsString, authRevision: uint, token: nullable(bytesAsString) }),

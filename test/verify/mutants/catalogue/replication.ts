@@ -206,8 +206,8 @@ export const replication: readonly Mutation[] = [
     edits: [
       {
         file: proposals,
-        from: 'core.role.kind !== "leader" || core.role.transfer !== null) return "not_leader";',
-        to: 'core.leader === null) return "not_leader";',
+        from: 'core.role.kind !== "leader" || isClosed(core, core.role, isUrgent)',
+        to: "core.leader === null",
       },
     ],
   },
@@ -217,7 +217,7 @@ export const replication: readonly Mutation[] = [
     edits: [
       {
         file: proposals,
-        from: 'if (isBusy(core, core.role, data)) return "busy";',
+        from: 'if (isBusy(core, core.role, data, isUrgent)) return "busy";',
         to: "void isBusy;",
       },
     ],

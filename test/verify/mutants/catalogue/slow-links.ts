@@ -9,7 +9,13 @@ export const slowLinks: readonly Mutation[] = [
   {
     id: "E20-slow-link-leads",
     breaks: "A leader stays although its link makes all writes time out.",
-    edits: [{ file: slowLeader, from: "if (successor === null) return;", to: "return;" }],
+    edits: [
+      {
+        file: slowLeader,
+        from: "if (!isOverloaded(core, leader, congestion)) return;",
+        to: "return;",
+      },
+    ],
     tests,
   },
   {
@@ -21,9 +27,7 @@ export const slowLinks: readonly Mutation[] = [
   {
     id: "E20-burst-deposes-leader",
     breaks: "A leader resigns for a backlog that ends by itself.",
-    edits: [
-      { file: congestion, from: "if (now - leader.proposedAt >= peerMs) return null;", to: "" },
-    ],
+    edits: [{ file: congestion, from: "now - leader.proposedAt < peerMs && ", to: "" }],
     tests,
   },
 ];
