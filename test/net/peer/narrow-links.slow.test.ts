@@ -264,3 +264,18 @@ test("a forwarded batch with a small write ends after one request timeout", asyn
   expect(outcome).toContain("no response within 2000 ms");
   expectUndisturbed(cluster);
 });
+
+test("the transport tells how much of a backlog the peer has yet to read", async () => {
+  const links = new Links(ONE, LAYOUTS["a link for each direction of each pair"]);
+  await using cluster = await startCluster(3, links.topology);
+  const [leader, follower] = cluster.members;
+  const backlog = () => leader.transport.probeBacklog(follower.id);
+  leader.propose(new Uint8Array(250_000));
+  expect(backlog().bytes).toBeGreaterThan(250_000);
+  await cluster.network.run(1_000);
+  expect(backlog().bytes).toSatisfy((bytes) => bytes > 100_000 && bytes < 200_000);
+  expect(backlog().ms).toBeGreaterThanOrEqual(900);
+  await cluster.network.run(5_000, () => backlog().bytes < 4 * KIB);
+  expect(follower.raft.core.log.bytes).toBeGreaterThan(250_000);
+  expect(backlog().bytes).toBeLessThan(4 * KIB);
+});

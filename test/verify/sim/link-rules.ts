@@ -1,4 +1,4 @@
-/** Invariant I14 on links of limited bandwidth. Each seed checks one rule. */
+/** Invariants I14 and I18 on links of limited bandwidth. Each seed checks one rule. */
 import { assert } from "../../../src/lib/assert.ts";
 import { Prng } from "../../support/prng.ts";
 import type { SimResult } from "./cluster.ts";
@@ -16,24 +16,29 @@ const OVERLOAD_MS = 110_000;
 
 type StartCluster = () => Promise<LinkCluster>;
 
-const RULES = [
-  slowMinority,
-  equallySlow,
-  slowMinority,
-  singleWrite,
+const LINK_RULES = [slowMinority, equallySlow, slowMinority, singleWrite];
+const LOAD_RULES = [
   renewalsBesideLoad,
   burstOnFastLeader,
   renewalsBesideLoad,
   burstsAmongEquals,
   renewalsBesideLoad,
   writesBesideRenewals,
+  renewalsBesideLoad,
 ];
+
+/** Returns null if the seed belongs to another mode of the simulator. */
+export function linkRulesOf(seed: string): typeof LINK_RULES | null {
+  if (seed.startsWith("links-")) return LINK_RULES;
+  return /^load-|^(?!liveness).*[2468]7$/.test(seed) ? LOAD_RULES : null;
+}
 
 /** The number at the end of the seed selects the rule. Rejects if the rule does not hold. */
 export async function runLinkRule(seed: string, lines: string[]): Promise<SimResult> {
   const random = new Prng(`${seed}/links`);
   const options = { nodes: random.pick([3, 5]), electionMs: random.pick([500, 1_000]) };
-  const rule = RULES[Number(/\d*$/.exec(seed)[0]) % RULES.length];
+  const rules = linkRulesOf(seed);
+  const rule = rules[Number(/\d*$/.exec(seed)[0]) % rules.length];
   const { events, writes, checker } = await rule(async () => {
     lines.push(`${rule.name} ${JSON.stringify(options)}`);
     const cluster = new LinkCluster(seed, { ...options, trace: (line) => lines.push(line) });

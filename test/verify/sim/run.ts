@@ -1,7 +1,7 @@
 /** Runs one scenario until it completes or fails. */
 import { createHash } from "node:crypto";
 import { type Scenario, SimCluster, type SimResult } from "./cluster.ts";
-import { runLinkRule } from "./link-rules.ts";
+import { linkRulesOf, runLinkRule } from "./link-rules.ts";
 
 /** An invariant violation. */
 export interface Failure {
@@ -26,9 +26,10 @@ export async function runScenario(
 ): Promise<Success | Failure> {
   const lines: string[] = [];
   try {
-    const result = scenario.seed.startsWith("links-")
-      ? await runLinkRule(scenario.seed, lines)
-      : await new SimCluster(scenario, { trace, lines }).run();
+    const result =
+      linkRulesOf(scenario.seed) !== null
+        ? await runLinkRule(scenario.seed, lines)
+        : await new SimCluster(scenario, { trace, lines }).run();
     return { kind: "success", result, lines };
   } catch (error) {
     return { kind: "failure", scenario, error: stackOf(error), lines };

@@ -67,6 +67,14 @@ test.each(sized([1, 3, 64, 520], [1, 2, 3, 4, 5, 6, 7, 8, 64, 78, 204, 520, 536]
   },
 );
 
+test.each(sized([1, 2, 4], [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]))(
+  "load seed %i: a busy client costs no lease, and a burst has no lasting effect",
+  async (seed) => {
+    const run = await runScenario(scenarioOf(`load-${seed}`), { trace: false });
+    expect(run.kind === "failure" ? run.error : "").toBe("");
+  },
+);
+
 test("a seed always produces the same trace, and different seeds differ", async () => {
   const hashes = new Set();
   for (const seed of sized(["1"], ["1", "2", "17", "a seed can be any text"])) {
