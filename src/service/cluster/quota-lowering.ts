@@ -5,6 +5,9 @@
  * capacity, the leader therefore *holds* the quota at their size, and lets the history count
  * against it. Every release then refuses growth, and trims only as a last resort. A held quota
  * never rises with the usage, so that the last resort still bounds the memory.
+ *
+ * A quota that the cluster has already had with that member is no new setting. Going back to it,
+ * as after the member's absence, trims only what the cluster would have trimmed all along.
  */
 import type { Quota } from "../../core/kv/commands/command.ts";
 import type { KvStore } from "../../core/kv/store.ts";
@@ -16,6 +19,8 @@ export interface Lowering {
   readonly wanted: Quota;
   /** The largest capacity of a member. All members agree to a quota of this size. */
   readonly largestBytes: number;
+  /** The last quota that the cluster had with the smallest member; null if it is not known. */
+  readonly accustomed: Quota | null;
   /** The size of the writes in the log that will be applied before a new quota. */
   readonly pendingBytes: number;
 }
@@ -39,6 +44,11 @@ export function nextQuota(store: LoweredStore, lowering: Lowering): QuotaStep {
   const reached = { quota: wanted, isHeld: false };
   if (wanted.bytes >= largestBytes || !isStricter(wanted, quota)) return reached;
   const trims = (tried: Quota): boolean => store.effectOf(tried).trimsHistory;
+  const accustomedBytes = accustomedBytesOf(store, lowering);
+  if (accustomedBytes !== null) {
+    const bytes = Math.max(wanted.bytes, Math.min(accustomedBytes, largestBytes));
+    return trims(wanted) ? { quota: { ...wanted, bytes }, isHeld: false } : reached;
+  }
   const sizeUnder = (tried: Quota): number =>
     store.effectOf({ ...tried, keepsHistory: true }).usedBytes + pendingBytes;
   // Members that support only format 1 cannot decode `keepsHistory`.
@@ -56,6 +66,17 @@ export function nextQuota(store: LoweredStore, lowering: Lowering): QuotaStep {
   // The history first shrinks to what all members allow, because the last resort would leave less.
   const isHeld = mayHold && !trims(held) && !(agreed.bytes < quota.bytes && trims(agreed));
   return { quota: isHeld ? held : agreed, isHeld };
+}
+
+/** The size of the accustomed quota, if it is about the wanted one and lets writes continue. */
+function accustomedBytesOf(store: LoweredStore, { wanted, accustomed }: Lowering): number | null {
+  // Such a quota may have been held. If not, a history that does not fit stops writes anyway.
+  if (accustomed === null || accustomed.keepsHistory === true) return null;
+  const { bytes } = accustomed;
+  if (isMuchSmaller(wanted.bytes, bytes) || isStricter({ ...wanted, bytes }, accustomed))
+    return null;
+  const { usedBytes } = store.effectOf(wanted);
+  return usedBytes <= Math.max(wanted.bytes, bytes) ? bytes : null;
 }
 
 /** Whether `next` may trim history that `current` keeps. */

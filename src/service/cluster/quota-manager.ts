@@ -55,6 +55,8 @@ const FIRST_QUOTA_FACTOR = 1.5;
 export class QuotaManager {
   readonly #deps: QuotaManagerDeps;
   readonly #capacities = new Map<NodeId, { readonly capacity: Quota; readonly at: Millis }>();
+  /** The last quota that each member had the capacity for, or else the first one of this term. */
+  readonly #accustomed = new Map<NodeId, Quota>();
   #term: Term | null = null;
   #termStartedAt = 0 as Millis;
   #nextTransferAt = 0;
@@ -74,6 +76,8 @@ export class QuotaManager {
       this.#term = term;
       this.#termStartedAt = now;
       this.#warning = null;
+      this.#accustomed.clear();
+      for (const { id } of responses) this.#accustomed.set(id, store.quota);
     }
     const capacities: KnownCapacity[] = [];
     for (const { id, capacity } of responses) {
@@ -82,6 +86,7 @@ export class QuotaManager {
       if (known !== undefined && now - known.at < this.#deps.timeouts.absenceMs)
         capacities.push({ ...known.capacity, id });
     }
+    this.#noteAccustomed(responses, capacities);
     // A new leader raises the quota only when it knows the capacity of every member.
     const isComplete =
       capacities.length === responses.length ||
@@ -107,10 +112,20 @@ export class QuotaManager {
       ...(countsLikeEtcd && { countsLikeEtcd }),
     };
     const pendingBytes = this.#deps.node.status().unappliedBytes;
-    const next = nextQuota(store, { wanted, largestBytes, pendingBytes });
+    const accustomed = limiting.flatMap(({ id }) => this.#accustomed.get(id) ?? [])[0] ?? null;
+    const next = nextQuota(store, { wanted, largestBytes, accustomed, pendingBytes });
     if (next.isHeld) this.#warnOfHeldQuota(limiting);
     else this.#warning = null;
     if (!isSameQuota(next.quota, quota)) this.#submit({ type: "quota", ...next.quota });
+  }
+
+  /** An absent member keeps its entry, while the quota may rise beyond its capacity. */
+  #noteAccustomed(members: readonly MemberCapacity[], capacities: readonly KnownCapacity[]): void {
+    const { quota } = this.#deps.store;
+    for (const { id, bytes } of capacities)
+      if (quota.bytes <= bytes) this.#accustomed.set(id, quota);
+    for (const id of this.#accustomed.keys())
+      if (!members.some((member) => member.id === id)) this.#accustomed.delete(id);
   }
 
   /**

@@ -9,6 +9,8 @@ import { QuotaManager } from "../../../src/service/cluster/quota-manager.ts";
 import { del, put } from "../../core/kv/fixtures.ts";
 
 const LARGE = 1_000_000;
+/** The data and the history of a new `Cluster` fit into this quota. */
+const MEDIUM = 100_000;
 const SMALL = 20_000;
 const IDS = ["n1", "n2", "n3"] as NodeId[];
 
@@ -21,6 +23,7 @@ class Cluster {
   unappliedBytes = 0;
   #capacities: readonly (number | null)[] = [];
   #term = 0;
+  #now = 0;
   #manager!: QuotaManager;
 
   constructor({ keepsHistory = false, format = FORMAT } = {}) {
@@ -50,7 +53,7 @@ class Cluster {
       },
       warn: (line) => this.warnings.push(line),
       timeouts: { absenceMs: 60_000, silenceMs: 10_000, requestMs: 5_000 },
-      clock: { now: () => 0 },
+      clock: { now: () => this.#now },
       ...settings,
     });
   }
@@ -66,6 +69,18 @@ class Cluster {
       this.#manager.update(this.#term as Term, responses);
       this.apply(del("absent"));
     }
+  }
+
+  /** Reports the capacities for so long that the leader stops counting the silent members. */
+  reportAfterAbsence(...capacities: readonly (number | null)[]): void {
+    this.report(...capacities);
+    this.#now += 60_000;
+    this.report(...capacities);
+  }
+
+  /** Overwrites the keys until the history is larger than `MEDIUM`, if the quota allows that. */
+  churn(): void {
+    for (let at = 0; at < 300; at++) this.put(`k${at % 30}`);
   }
 
   apply(command): boolean {
@@ -185,6 +200,76 @@ test("a member with slightly less memory stops no writes, even if the history is
     cluster.report(60_000, 60_000, at < 50 ? 60_000 : 58_000);
   }
   expect(cluster.store.quota.bytes).toBe(58_000);
+});
+
+describe("a member whose smaller quota the cluster has had", () => {
+  test.each([
+    ["the same quota", MEDIUM, false],
+    ["slightly less memory", MEDIUM - 1_000, false],
+    ["a quota that is raised in part", 1.5 * MEDIUM, false],
+    ["the same quota, under a new leader", MEDIUM, true],
+  ])("stops no writes when it returns with %s", (_, bytes, wasLeader) => {
+    const cluster = new Cluster();
+    cluster.report(LARGE, LARGE, MEDIUM);
+    if (wasLeader) cluster.elect();
+    cluster.reportAfterAbsence(LARGE, LARGE, null);
+    expect(cluster.store.quota.bytes).toBe(LARGE);
+    cluster.churn();
+    cluster.report(LARGE, LARGE, bytes);
+    expect(cluster.store.quota.bytes).toBeLessThanOrEqual(Math.max(bytes, MEDIUM));
+    expect([cluster.put("new"), cluster.warnings]).toEqual([true, []]);
+  });
+
+  test("stops no writes when it restarts with slightly less memory", () => {
+    const cluster = new Cluster();
+    cluster.report(33_000, 33_000, 33_000);
+    cluster.churn();
+    cluster.report(LARGE, LARGE, 33_000);
+    cluster.report(LARGE, LARGE, 32_900);
+    expect([cluster.put("new"), cluster.warnings]).toEqual([true, []]);
+  });
+
+  test.each([
+    ["with a much smaller quota", MEDIUM / 2, 0],
+    ["to data that no longer fits", MEDIUM, MEDIUM],
+  ])("trims nothing when it returns %s", (_, bytes, addedBytes) => {
+    const cluster = new Cluster();
+    cluster.report(LARGE, LARGE, MEDIUM);
+    cluster.reportAfterAbsence(LARGE, LARGE, null);
+    cluster.churn();
+    cluster.put("added", addedBytes);
+    cluster.report(LARGE, LARGE, bytes);
+    expect([cluster.put("new"), cluster.store.compactRevision]).toEqual([false, 0]);
+  });
+
+  test("trims nothing when it goes back to that quota after a larger one", () => {
+    const cluster = new Cluster();
+    cluster.report(LARGE, LARGE, MEDIUM);
+    cluster.reportAfterAbsence(LARGE, null, LARGE);
+    cluster.churn();
+    cluster.report(LARGE, null, MEDIUM);
+    expect([cluster.put("new"), cluster.store.compactRevision]).toEqual([false, 0]);
+  });
+
+  test("does not let another member's quota trim the history", () => {
+    const cluster = new Cluster();
+    cluster.report(LARGE, LARGE, MEDIUM);
+    cluster.reportAfterAbsence(LARGE, LARGE, null);
+    cluster.churn();
+    cluster.report(LARGE, MEDIUM, null);
+    expect([cluster.put("new"), cluster.store.compactRevision]).toEqual([false, 0]);
+  });
+});
+
+test("a member whose quota was held trims nothing when it returns", () => {
+  const cluster = new Cluster();
+  cluster.churn();
+  cluster.report(LARGE, LARGE, MEDIUM);
+  cluster.elect();
+  cluster.reportAfterAbsence(LARGE, LARGE, null);
+  expect(cluster.put("new")).toBe(true);
+  cluster.report(LARGE, LARGE, MEDIUM);
+  expect([cluster.put("new"), cluster.store.compactRevision]).toEqual([false, 0]);
 });
 
 test.each([
