@@ -256,8 +256,10 @@ export class Caller {
         return { kind: "failed", error: incompleteUploadError(error) };
       }
       if (error.outcome === "unknown") pending.endsAt = retriesEnd();
-      // The members are still replicating this copy, and another one would wait behind it.
-      const isReplicating = upload !== null && error.code === "COMMIT_TIMEOUT";
+      // The members are still replicating this copy, and another one would wait behind it. A node
+      // that gives up early has only missed the outcome, which a retry learns.
+      const hasWaited = recentNow() - startedAt >= hedgeMs;
+      const isReplicating = upload !== null && error.code === "COMMIT_TIMEOUT" && hasWaited;
       return { kind: isReplicating ? "final" : "failed", error };
     }
   }

@@ -3,6 +3,8 @@
  *
  * The client sees only how fast its socket takes the body. It does not see the megabytes that wait
  * in buffers, or the replication between members. During those, it asks whether the node is ready.
+ * A ready node does not prove that the request's own connection is alive, so it counts only for as
+ * long as the size of the request can explain.
  */
 import { isPendingAfter } from "./attempts.ts";
 import { recentNow } from "./clock.ts";
@@ -10,6 +12,8 @@ import type { Upload } from "./upload.ts";
 
 /** The interval of the checks, as a fraction of `silenceMs`. A probe has the rest to respond. */
 const CHECK_SHARE = 1 / 3;
+/** The slowest link, 256 kbit/s, that explains why a complete upload has no response yet. */
+const SLOWEST_BYTES_PER_MS = 32;
 
 export interface ProgressWatch {
   readonly upload: Upload;
@@ -25,10 +29,11 @@ export interface ProgressWatch {
 export async function stalls(attempt: Promise<unknown>, watch: ProgressWatch): Promise<boolean> {
   const { upload, isNodeReady, silenceMs, standstillMs } = watch;
   const checkMs = silenceMs * CHECK_SHARE;
+  const inTransitMs = Math.max(silenceMs, upload.length / SLOWEST_BYTES_PER_MS);
   let readyAt = Number.NEGATIVE_INFINITY;
   const stallsAt = (): number => {
     const silentAt = Math.max(upload.progressAt, readyAt) + silenceMs;
-    return upload.isComplete ? silentAt : Math.min(silentAt, upload.progressAt + standstillMs);
+    return Math.min(silentAt, upload.progressAt + (upload.isComplete ? inTransitMs : standstillMs));
   };
   const probe = async (): Promise<void> => {
     if (await isNodeReady()) readyAt = recentNow();

@@ -93,6 +93,16 @@ test("no second copy starts while a ready node commits the write", async () => {
   expect([first.writes.length, second.writes.length]).toEqual([1, 0]);
 });
 
+test("a write that takes longer than its size explains moves on from a ready node", async () => {
+  const [first, second] = [await holdingNode(), await holdingNode()];
+  const result = callerOf([first, second], 20_000).call(writeOf(70_000), HEDGE);
+  const [lost, copy] = [await writeAt(first), await writeAt(second)];
+  expect(keyOf(copy)).toBe(keyOf(lost));
+  await buffer(copy.req);
+  respond(copy, "second");
+  expect(await result).toBe("second");
+});
+
 test("parallel writes share their probes", async () => {
   const [first, second] = [await holdingNode("frozen"), await holdingNode()];
   const caller = callerOf([first, second]);
@@ -183,19 +193,26 @@ test("uploads that stall at a ready node are repeated, and are not applied", asy
 });
 
 test.each([
-  [100, 2],
-  [MIB, 1],
-])("after COMMIT_TIMEOUT, a write of %i bytes has %i attempt(s)", async (bytes, attempts) => {
-  const node = await holdingNode();
-  let hasEnded = false;
-  const failure = failureOf(callerOf([node]).call(writeOf(bytes))).finally(() => (hasEnded = true));
-  const write = await writeAt(node);
-  await buffer(write.req);
-  respond(write, { code: "COMMIT_TIMEOUT", error: "late", outcome: "unknown" }, 504);
-  await until("the call ends or is retried", () => hasEnded || node.writes.length > 1);
-  for (const retry of node.writes.slice(1)) {
-    respond(retry, { code: "PERMISSION_DENIED", error: "no", outcome: "not_applied" }, 403);
-  }
-  expect(await failure).toMatchObject({ outcome: "unknown" });
-  expect(node.writes).toHaveLength(attempts);
-});
+  [100, 20_000, 2],
+  [MIB, 20_000, 1],
+  [MIB, 0, 2],
+])(
+  "a write of %i bytes with COMMIT_TIMEOUT after %i ms has %i attempt(s)",
+  async (bytes, afterMs, attempts) => {
+    const node = await holdingNode();
+    let hasEnded = false;
+    const failure = failureOf(callerOf([node]).call(writeOf(bytes))).finally(
+      () => (hasEnded = true),
+    );
+    const write = await writeAt(node);
+    await buffer(write.req);
+    skipTime(afterMs);
+    respond(write, { code: "COMMIT_TIMEOUT", error: "late", outcome: "unknown" }, 504);
+    await until("the call ends or is retried", () => hasEnded || node.writes.length > 1);
+    for (const retry of node.writes.slice(1)) {
+      respond(retry, { code: "PERMISSION_DENIED", error: "no", outcome: "not_applied" }, 403);
+    }
+    expect(await failure).toMatchObject({ outcome: "unknown" });
+    expect(node.writes).toHaveLength(attempts);
+  },
+);
