@@ -28,6 +28,16 @@ export interface NodeStatus {
   /** The cluster's quota for keys and leases. Writes that do not fit are refused. */
   readonly space: {
     readonly used: number;
+    /** The parts of `used`, in bytes. Releases before 0.12.0 omit this. */
+    readonly usedBy?: {
+      readonly keys: number;
+      /** 0 unless the history counts towards the quota. */
+      readonly history: number;
+      /** Includes the TTLs of keys. */
+      readonly leases: number;
+      /** Users, roles and tokens. */
+      readonly users: number;
+    };
     /** The quota in bytes, or null if it is not known yet. */
     readonly quota: number | null;
     /** Whether no majority has enough disk space, so that writes that need more are rejected. */

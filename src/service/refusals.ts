@@ -15,8 +15,8 @@ import { revisionErrorDetails } from "../net/request/revisions.ts";
 const TXN_TOO_LARGE =
   "the transaction would read too much: read fewer keys in one transaction, or use a list";
 const NO_SPACE =
-  "the cluster has no space for this write: delete keys, or ask its operator for more space " +
-  "(the log of each node names the cause and the remedy)";
+  "the cluster has no space for this write: free what quorate du shows, or ask its operator for " +
+  "more space (the log of each node names the cause and the remedy)";
 
 /** The messages of errors about users, roles and permissions. */
 const AUTH_TEXTS = {

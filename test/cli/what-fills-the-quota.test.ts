@@ -1,6 +1,7 @@
 /** The warning about space and `quorate du` name whatever fills the quota. */
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { QuorateClient } from "../../src/client/client.ts";
 import { watchSpace } from "../../src/server/space-monitor.ts";
 import { startEtcdSite } from "../etcd/api/etcd-site.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
@@ -68,12 +69,24 @@ test.for([
   });
 });
 
+test("a refused write points to the command that names what fills the quota", async () => {
+  const { service, cli } = await start();
+  await fill(service, ADD.leases);
+  expect(await cli("put", "key", "x".repeat(QUOTA_BYTES / 2))).toMatchObject({
+    code: 3,
+    stderr: expect.stringMatching(/NO_SPACE.*quorate du/),
+  });
+});
+
 test.for([{}, { countsLikeEtcd: true }, { keepsHistory: false }])(
   "the parts in the status add up to the used space with %j",
   async (flags) => {
     const { service, url } = await start(flags);
     for (const [at, add] of Object.values(ADD).entries()) await add(service, at * 100);
     const { space } = await (await fetch(`${url}/v1/status`)).json();
+    const client = new QuorateClient({ endpoints: [url] });
+    onTestFinished(() => client.close());
+    expect((await client.statusOf(url)).space.usedBy).toEqual(space.used_by);
     const { keys, history, leases, users } = space.used_by;
     expect(keys + history + leases + users).toBe(space.used);
     expect(Math.min(keys, leases, users)).toBeGreaterThan(0);

@@ -16,8 +16,8 @@ export function smallQuotaMessage(members: readonly SmallMember[]): string {
       : `${id} has a smaller quota than other members (${quota.bytes} bytes, ${quota.source})`,
   );
   return (
-    `${causes.join(", and ")}. Raise that quota, remove that member, or delete keys and compact ` +
-    "the history"
+    `${causes.join(", and ")}. Raise that quota, remove that member, or free what quorate du ` +
+    "shows (quorate compact REVISION frees the history)"
   );
 }
 

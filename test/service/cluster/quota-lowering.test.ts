@@ -157,6 +157,7 @@ test("the leader names the member and its setting once", () => {
   const cluster = new Cluster();
   cluster.report(LARGE, LARGE, SMALL);
   expect(cluster.warnings).toEqual([expect.stringMatching(/n3 .*20000 bytes, set by --quota-b/)]);
+  expect(cluster.warnings[0]).toContain("quorate compact REVISION");
 });
 
 test("a new leader keeps a held quota while the small member is silent", () => {
