@@ -3,7 +3,7 @@
  * redirects, and waits for a connection that opens slowly.
  */
 import type { Socket } from "node:net";
-import { Agent, buildConnector, interceptors } from "undici";
+import { buildConnector, interceptors } from "undici";
 import type { Endpoint } from "../client/endpoint.ts";
 import { HttpClient, type HttpRequest, type UncheckedResponse } from "../client/http-client.ts";
 import { secureContextOf, type TlsOptions } from "../client/tls-options.ts";
@@ -22,10 +22,10 @@ export class GatewayHttp {
 
   /** Throws TypeError if the TLS options are invalid. */
   constructor(tls: TlsOptions) {
-    const agent = new Agent({ connect: this.#connectorFor(tls), allowH2: false });
-    const redirecting = agent.compose(interceptors.redirect(REDIRECTS));
-    // The client describes the errors. Its own connections would time out sooner.
-    this.#http = new HttpClient({}, 0, () => redirecting.dispatch.bind(redirecting));
+    this.#http = new HttpClient({}, 0, {
+      connector: this.#connectorFor(tls),
+      interceptor: interceptors.redirect(REDIRECTS),
+    });
   }
 
   /** Like `HttpClient.openUnchecked`, but the signal also ends the wait for a connection. */

@@ -5,7 +5,7 @@
  * of the path. Connections are pooled, and idle ones do not keep the process alive.
  */
 import { scheduler } from "node:timers/promises";
-import type { Dispatcher } from "undici";
+import type { buildConnector, Dispatcher } from "undici";
 import type { Endpoint } from "./endpoint.ts";
 import { badResponseError, parseError, QuorateError } from "./error.ts";
 import { secureContextOf, type TlsOptions } from "./tls-options.ts";
@@ -60,18 +60,23 @@ const SILENCE_MAX_MS = 300_000;
 /** Every response of a node's HTTP API has this header. */
 const NODE_HEADER = "quorate-node";
 
-/** An interceptor of undici. With its real type, the published declarations would need undici. */
-type Interceptor = (dispatch: never) => unknown;
+/** Options of undici. With their real types, the published declarations would need undici. */
+interface AgentOptions {
+  /** Opens the connections. It replaces the client's TLS options and connect timeout. */
+  readonly connector?: (options: never, done: never) => void;
+  readonly interceptor?: (dispatch: never) => unknown;
+}
 
 export class HttpClient {
   readonly #agent: Agent;
   #hasConnected = false;
 
   /** Throws TypeError if the TLS options are invalid. */
-  constructor(tls: TlsOptions = {}, timeoutMs = 0, interceptor?: Interceptor) {
+  constructor(tls: TlsOptions = {}, timeoutMs = 0, { connector, interceptor }: AgentOptions = {}) {
     const secureContext = secureContextOf(tls);
     const timeout = connectTimeoutMs(timeoutMs);
-    const connect = { timeout, ...(secureContext !== null && { secureContext }) };
+    const defaults = { timeout, ...(secureContext !== null && { secureContext }) };
+    const connect = (connector as buildConnector.connector | undefined) ?? defaults;
     // HTTP/1.1 costs a node less CPU than HTTP/2 for its HTTP API.
     this.#agent = createAgent({ connect, headersTimeout: 0, allowH2: false }, interceptor);
     this.#agent.once("connect", () => {
