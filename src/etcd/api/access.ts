@@ -114,6 +114,10 @@ export class CallAccess {
     permissions.authorize({ author, client: request.client }, "user");
   }
 
+  get hasRateLimit(): boolean {
+    return (this.#gate.service?.requestLimit ?? null) !== null;
+  }
+
   /** Delays a request that the rate limit must not refuse. Returns null if it need not wait. */
   waitForRateLimit(
     method: DescMethod,

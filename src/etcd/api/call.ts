@@ -54,6 +54,8 @@ const DEADLINE_SLACK_MS = 5;
 const DEADLINE_EXCEEDED = "context deadline exceeded";
 /** The memory overhead of a long-lived call, excluding its request. */
 const OPEN_CALL_BYTES = 2 * 1024;
+/** Only a request up to this size can be exempt from the rate limit, as it is decoded to decide. */
+const EXEMPT_BYTES_MAX = 256;
 
 /** Adapts the methods to a protobuf transport, keyed by gRPC path. */
 export function rpcMethodsOf(
@@ -89,6 +91,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
   #author: Call["author"] = null;
   #output: OutputState = "open";
   #endsAtDeadline = false;
+  #isExemptRequest: ((message: never) => boolean) | null = null;
   /** The total time spent waiting for other clients, and the start of the current wait. */
   #waitedMs = 0;
   #waitingSince: number | null = null;
@@ -231,8 +234,13 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     this.#inbound.end();
   }
 
-  waitForTurn(): Promise<void> | null {
+  exemptFromRateLimit(isExempt: (message: never) => boolean): void {
+    this.#isExemptRequest = isExempt;
+  }
+
+  waitForTurn(next: Uint8Array | CompressedMessage): Promise<void> | null {
     const { access, served } = this.#target;
+    if (!access.hasRateLimit || this.#bypassesRateLimit(next)) return null;
     return access.waitForRateLimit(served.method, this.#authRequest, this.scope);
   }
 
@@ -302,6 +310,13 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     if (this.scope.isClosed) return;
     this.#output = "ended";
     this.#transport.abort();
+  }
+
+  #bypassesRateLimit(next: Uint8Array | CompressedMessage): boolean {
+    const isSmall = next instanceof Uint8Array && next.length <= EXEMPT_BYTES_MAX;
+    if (this.#isExemptRequest === null || !isSmall) return false;
+    const { format, served } = this.#target;
+    return this.#isExemptRequest(format.decode(served.method.input, next) as never);
   }
 
   /** Ends a long-lived call at its deadline, or if it requires a leader and cannot follow one. */

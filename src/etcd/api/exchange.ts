@@ -33,6 +33,11 @@ export interface Exchange<In extends DescMessage> extends CallContext {
    */
   receive(onMessage: (message: MessageShape<In>) => unknown, onEnd?: () => unknown): void;
   /**
+   * Lets some requests bypass the rate limit. If there is a limit, `isExempt` is called once for
+   * each small request, before that request waits for its turn. Call it before `receive`.
+   */
+  exemptFromRateLimit(isExempt: (message: MessageShape<In>) => boolean): void;
+  /**
    * Sends an encoded response, which may be in parts. Large parts are not copied, so calls can
    * share them. If this returns false, wait for `scope.response.drained()`.
    */

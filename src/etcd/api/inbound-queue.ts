@@ -21,7 +21,7 @@ export interface QueueOwner {
   /** Restarts the call's timeout. */
   renewDeadline(): void;
   /** Waits until the rate limit allows the next request. Returns null if it does so now. */
-  waitForTurn(): Promise<void> | null;
+  waitForTurn(next: Uint8Array | CompressedMessage): Promise<void> | null;
   /** Decodes and admits a request. Throws if it is invalid or refused. */
   decode(bytes: Uint8Array): unknown;
   fail(error: unknown): void;
@@ -198,7 +198,7 @@ export class InboundQueue {
     }
     if (!this.#hasAskedForTurn) {
       this.#hasAskedForTurn = true;
-      const turn = this.#owner.waitForTurn();
+      const turn = this.#owner.waitForTurn(next);
       if (turn !== null) return this.#blockUntil(() => turn);
     }
     const isInline =

@@ -13,6 +13,7 @@ import {
   LeaseKeepAliveResponseSchema,
 } from "../proto/etcd_pb.ts";
 import { etcdError } from "./errors.ts";
+import { RepeatedRenewals } from "./repeated-renewals.ts";
 import { listMemoryBytes } from "../../net/request/limits.ts";
 import { type Encoding, listResponse, withHeader } from "./encoding.ts";
 import type { FieldWriter } from "../files/protobuf.ts";
@@ -107,6 +108,12 @@ async function keysOf(backend: Backend, id: LeaseId, call: Call): Promise<readon
 /** Renews a lease for each request. The responses come in the order of the requests. */
 function keepAlive(backend: Backend, exchange: Exchange<typeof LeaseKeepAliveRequestSchema>): void {
   let last: Promise<void> = Promise.resolve();
+  // This stays null unless there is a rate limit.
+  let repeats: RepeatedRenewals | null = null;
+  exchange.exemptFromRateLimit(({ ID }) => {
+    repeats ??= new RepeatedRenewals(exchange.scope.layer.scheduler.clock, exchange.scope);
+    return repeats.onRequest(ID);
+  });
   // A short lease would expire while its renewal waits here, so send the client to another node.
   // Avoid the "no leader" error: it makes etcd's Go client stop renewing some leases.
   const giveUp = () => exchange.scope.fail(etcdError("leaderChanged"));
@@ -117,6 +124,7 @@ function keepAlive(backend: Backend, exchange: Exchange<typeof LeaseKeepAliveReq
     const stopMonitoring = needsLeader ? service.leaderLoss.whenSilent(() => giveUp()) : undefined;
     const lease = await service.renew(toStoreLeaseId(ID), call).finally(stopMonitoring);
     const TTL = lease === null ? 0n : BigInt(grantedSeconds(lease.ttlMs));
+    repeats?.onAnswer(ID, Number(TTL) * 1_000);
     return { header, ID, TTL };
   };
   exchange.receive(

@@ -1,7 +1,8 @@
 /** The limit on a client's requests delays what a client of etcd would not repeat. */
 import { once } from "node:events";
 import { createInterface } from "node:readline";
-import { expect, onTestFinished, test } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
+import { REPEATS_MAX } from "../../../src/etcd/api/repeated-renewals.ts";
 import { Auth, KV, Lease, Watch } from "../../../src/etcd/proto/etcd_pb.ts";
 import { Code } from "../../../src/net/grpc/status.ts";
 import { RequestRateLimit } from "../../../src/service/request-rate-limit.ts";
@@ -41,30 +42,30 @@ async function start() {
 
 type Started = Awaited<ReturnType<typeof start>>;
 
-function grpcStream(method, messageOf) {
+function grpcStream(method, messageOf, ids = IDS) {
   return ({ connect }: Started) => {
     const call = connect().open(method);
-    for (const id of IDS) call.send(messageOf(BigInt(id)));
+    for (const id of ids) call.send(messageOf(BigInt(id)));
     return () => call.received.map(({ ID, watchId }) => Number(ID ?? watchId));
   };
 }
 
-function gatewayStream(path, messageOf, { staysOpen }) {
+function gatewayStream(path, messageOf, { staysOpen, ids = IDS }) {
   return ({ site }: Started) => {
     const request = site.request("POST", `/v3/${path}`);
     onTestFinished(() => void request.destroy());
-    const body = IDS.map((id) => JSON.stringify(messageOf(id))).join("");
+    const body = ids.map((id) => JSON.stringify(messageOf(id))).join("");
     if (staysOpen) request.write(body);
     else request.end(body);
-    const ids: number[] = [];
+    const answered: number[] = [];
     request.on("response", (response) => {
       const lines = createInterface(response).on("error", () => {});
       lines.on("line", (line) => {
         const { result } = JSON.parse(line);
-        ids.push(Number(result?.ID ?? result?.watch_id));
+        answered.push(Number(result?.ID ?? result?.watch_id));
       });
     });
-    return () => ids;
+    return () => answered;
   };
 }
 
@@ -156,6 +157,73 @@ test("a client that keeps sending is held back, and its cancelled stream frees a
   expect(call.status).toBeNull();
   expect(call.stream.writableLength).toBeGreaterThan(10_000_000);
   expect(memory.bytes).toBeLessThan(4_000_000);
+  call.stream.destroy();
+  await until("the stream is released", () => open.taken === 0);
+  expect(memory.bytes).toBe(0);
+});
+
+/** Grants a lease for each of `IDS`, without using up the limit. */
+async function grantLeases({ site }: Started) {
+  const grants = IDS.map((id) => ({ type: "grant", id, ttlMs: 3_600_000 }) as const);
+  await Promise.all(grants.map((grant) => site.service.write(grant, within(60_000))));
+}
+
+const REPEATS = {
+  "follow each renewal": IDS.flatMap((id) => Array(10).fill(id)),
+  "follow all renewals": Array(10).fill(IDS).flat(),
+  "are for the leases that still wait": IDS.flatMap((_, at) => IDS.slice(at)),
+};
+const KEEP_ALIVES = {
+  gRPC: (ids) => grpcStream(Lease.method.leaseKeepAlive, renewal, ids),
+  "the gateway": (ids) => gatewayStream("lease/keepalive", renewal, { staysOpen: true, ids }),
+};
+
+describe.for(Object.keys(KEEP_ALIVES))("through %s", (transport) => {
+  test.for(Object.keys(REPEATS))("repeats that %s take no turns", async (name) => {
+    const started = await start();
+    await grantLeases(started);
+    const ids = REPEATS[name];
+    const answered = KEEP_ALIVES[transport](ids)(started);
+    for (const [turn, id] of IDS.entries()) {
+      if (turn >= PER_SECOND) started.clock.pass(INTERVAL_MS + 1);
+      await until(`lease ${id} is renewed`, () => answered().includes(id));
+    }
+    await until("the repeats are answered", () => answered().length === ids.length);
+    expect(answered()).toEqual(ids);
+  });
+});
+
+test("a repeat takes no turn while another stream of its client waits", async () => {
+  const started = await start();
+  await grantLeases(started);
+  const call = started.connect().open(Lease.method.leaseKeepAlive).send(renewal(1n));
+  await call.response(0);
+  const watches = STREAMS["a gRPC watch"](started);
+  await until("the burst is used up", () => watches().length === PER_SECOND - 1);
+  expect(await call.send(renewal(1n)).response(1)).toMatchObject({ ID: 1n, TTL: 3_600n });
+  expect(watches()).toHaveLength(PER_SECOND - 1);
+});
+
+test("a repeat reports that its lease was revoked after the first renewal", async () => {
+  const started = await start();
+  await grantLeases(started);
+  const call = started.connect().open(Lease.method.leaseKeepAlive).send(renewal(1n));
+  await call.response(0);
+  await started.site.service.write({ type: "revoke", id: 1 }, within(60_000));
+  expect(await call.send(renewal(1n)).response(1)).toMatchObject({ ID: 1n, TTL: 0n });
+});
+
+test("a flood of repeats uses up the limit, and its cancelled stream frees all", async () => {
+  const started = await start();
+  await grantLeases(started);
+  const { memory, open } = started.site.site.requests;
+  const call = started.connect().open(Lease.method.leaseKeepAlive);
+  for (let count = 0; count < 2_000; count++) call.send(renewal(1n));
+  await call.response(REPEATS_MAX + PER_SECOND - 1);
+  const read = await started.connect().call(KV.method.range, { key: KEY });
+  expect(read).toMatchObject({ code: Code.resourceExhausted });
+  expect(call.received.length).toBeLessThanOrEqual(PER_SECOND * (1 + REPEATS_MAX));
+  expect(call.status).toBeNull();
   call.stream.destroy();
   await until("the stream is released", () => open.taken === 0);
   expect(memory.bytes).toBe(0);
