@@ -27,7 +27,7 @@ import { startCompaction, whenPurged } from "./compaction.ts";
 import { ConsistencyCheck } from "./cluster/consistency-check.ts";
 import { ReadBarrier, type ReadBarrierDeps } from "./cluster/read-barrier.ts";
 import { ReadProbe } from "./cluster/read-probe.ts";
-import { RenewalRelay, type RenewalRelayDeps } from "./cluster/renewal-relay.ts";
+import { RenewalRelay, type RenewalRelayDeps } from "./renewal-relay.ts";
 import { SharedRead } from "./cluster/shared-read.ts";
 import { readIndexCalls } from "./cluster/leader-calls.ts";
 import { LagMonitor, type LagMonitorDeps } from "./cluster/lag-monitor.ts";

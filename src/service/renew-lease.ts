@@ -6,7 +6,7 @@ import type { KvStore } from "../core/kv/store.ts";
 import type { Call } from "../net/request/call.ts";
 import type { Permissions } from "./auth/permissions.ts";
 import type { ReadBarrier } from "./cluster/read-barrier.ts";
-import type { RenewalRelay } from "./cluster/renewal-relay.ts";
+import type { RenewalRelay } from "./renewal-relay.ts";
 import type { Traffic } from "./cluster/traffic.ts";
 import type { Renewals } from "./leases.ts";
 

@@ -37,7 +37,7 @@ import {
 } from "./refusals.ts";
 import type { Actor, Permissions } from "./auth/permissions.ts";
 import { validateReplayedResult } from "./idempotent-replay.ts";
-import { isRenewal } from "./renewal-commands.ts";
+import { isRenewal } from "./cluster/renewal-commands.ts";
 import type { WriteLane } from "./write-lane.ts";
 import type { QueuedWrite, Ticket } from "./write-queue.ts";
 

@@ -109,7 +109,7 @@ export class Waiters<Result> {
   /** The remaining proposals of earlier terms are lost, even if the log never gets that long. */
   private beginTerm(term: Term): void {
     this.term = term;
-    for (const [index, list] of [...this.proposals]) {
+    for (const [index, list] of this.proposals) {
       for (const waiting of list) {
         if (waiting.term >= term) continue;
         this.removeProposal(index, waiting);

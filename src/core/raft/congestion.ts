@@ -9,8 +9,8 @@
  * has sent it all entries. A congested minority does not count, because the slow links may be its
  * own.
  *
- * While its followers report congestion, a leader refuses takeovers, which could go to another slow
- * member.
+ * While every quorum needs a congested link, a leader refuses takeovers, which could go to another
+ * slow member.
  */
 import { must } from "../../lib/assert.ts";
 import { timeoutsFor } from "../../lib/timeouts.ts";
@@ -51,10 +51,10 @@ export function noteCongestedFollower(core: Core, leader: Leader, from: NodeId):
   noteSlowForward(core, from, commitWaitMs(core, leader));
 }
 
-/** Whether the leader has a quorum, but only with acknowledgements that wait for the network. */
+/** Whether the leader has a quorum, but only with messages that wait for the network. */
 export function awaitsCongestedFollowers(core: Core, leader: Leader): boolean {
-  const isCongested = ({ congestedAt }: Progress): boolean =>
-    core.now - congestedAt < core.options.electionMs;
+  const isCongested = ({ congestedAt }: Progress, id: NodeId): boolean =>
+    core.now - congestedAt < core.options.electionMs || hasBacklog(core, id);
   const hasQuorum = hasQuorumWithout(core, leader, () => false);
   return hasQuorum && !hasQuorumWithout(core, leader, isCongested);
 }
@@ -68,9 +68,7 @@ export function trackCongestion(core: Core, leader: Leader, stalledMs: number): 
     leader.lateWritesAt = now;
   if (leader.congestion === null && now - leader.lateWritesAt >= peerMs) return;
   const isCongested = (progress: Progress, id: NodeId): boolean =>
-    now < progress.forwardsSlowlyUntil ||
-    progress.mode === "snapshot" ||
-    (options.probeBacklog?.(id).ms ?? 0) >= peerMs / 4;
+    now < progress.forwardsSlowlyUntil || progress.mode === "snapshot" || hasBacklog(core, id);
   if (!hasQuorumWithout(core, leader, isCongested)) {
     leader.congestion ??= startCongestion(core, leader);
     leader.congestion.seenAt = now;
@@ -124,6 +122,11 @@ export function carriedBytes(
 /** The size of the commands that this leader has committed, apart from a constant. */
 export function committedBytes({ log }: Core, leader: Leader): number {
   return leader.proposedBytes - log.bytesAfter(log.committed);
+}
+
+/** A node's queue lets writes wait on the links for twice this time. */
+function hasBacklog({ options }: Core, id: NodeId): boolean {
+  return (options.probeBacklog?.(id).ms ?? 0) >= timeoutsFor(options.electionMs).peerMs / 4;
 }
 
 /** Signs of congestion belong together if they are at most this far apart. */

@@ -11,6 +11,13 @@ const SPARE_BYTES_MAX = 2 * 1024 * 1024;
 /** Urgent commands may use this multiple of the limits on unapplied entries. */
 const URGENT_RATIO = 1.25;
 
+interface Proposal {
+  readonly count: number;
+  /** The encoded size of its entries. */
+  readonly bytes: number;
+  readonly isUrgent: boolean;
+}
+
 /**
  * Appends all commands or none. Returns the position of the first one. Urgent commands renew or end
  * leases. They have a reserve beyond each limit, so that other commands cannot crowd them out.
@@ -24,12 +31,12 @@ export function propose(
   // A leader that is being removed never learns whether entries after its removal are committed.
   if (memberOf(core.configuration, core.id) === undefined) return "not_leader";
   core.role.proposedAt = core.now;
-  if (isBusy(core, core.role, data, isUrgent)) return "busy";
+  const bytes = data.reduce((sum, item) => sum + ENTRY_HEADER_BYTES + item.length, 0);
+  const proposal = { count: data.length, bytes, isUrgent };
+  if (isBusy(core, core.role, proposal)) return "busy";
   const first: Position = { index: asIndex(core.log.lastIndex + 1), term: core.term };
-  for (const item of data) {
-    core.appendNew("command", item);
-    core.role.proposedBytes += ENTRY_HEADER_BYTES + item.length;
-  }
+  for (const item of data) core.appendNew("command", item);
+  core.role.proposedBytes += bytes;
   return first;
 }
 
@@ -47,7 +54,7 @@ function isClosed({ log }: Core, { transfer }: Leader, isUrgent: boolean): boole
  * no space for a snapshot, only deletes can free space, and deletes are entries too. So a new
  * leader gets a small allowance beyond the limit.
  */
-function isLogFull(core: Core, leader: Leader, bytes: number, isUrgent: boolean): boolean {
+function isLogFull(core: Core, leader: Leader, { bytes, isUrgent }: Proposal): boolean {
   const { log, logBytesMax } = core;
   // No snapshot has to start before the log is half full, so a large entry could wait forever.
   if (!core.isLogHalfFull || log.bytes + bytes <= logBytesMax) return false;
@@ -56,16 +63,11 @@ function isLogFull(core: Core, leader: Leader, bytes: number, isUrgent: boolean)
   return leader.proposedBytes + bytes > spareBytes;
 }
 
-function isBusy(
-  core: Core,
-  leader: Leader,
-  data: readonly Uint8Array[],
-  isUrgent: boolean,
-): boolean {
+function isBusy(core: Core, leader: Leader, proposal: Proposal): boolean {
   const { log, options } = core;
-  const bytes = data.reduce((sum, item) => sum + ENTRY_HEADER_BYTES + item.length, 0);
-  if (isLogFull(core, leader, bytes, isUrgent)) return true;
+  const { count, bytes, isUrgent } = proposal;
+  if (isLogFull(core, leader, proposal)) return true;
   const ratio = isUrgent ? URGENT_RATIO : 1;
   if (log.unappliedBytes + bytes > ratio * options.unappliedBytesMax) return true;
-  return log.lastIndex - log.applied + data.length > ratio * options.unappliedEntriesMax;
+  return log.lastIndex - log.applied + count > ratio * options.unappliedEntriesMax;
 }

@@ -37,6 +37,12 @@ export interface Series {
   readonly backlogBytes: number;
 }
 
+/** The successor of a leader that resigns, and the series that includes this leader. */
+export interface Handover {
+  readonly target: NodeId;
+  readonly series: Series;
+}
+
 /** The latest resignation that a node knows of. */
 export interface Resignation extends Series {
   readonly term: Term;

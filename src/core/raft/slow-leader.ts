@@ -13,7 +13,7 @@ import type { Core } from "./core.ts";
 import type { MessageOf } from "./message.ts";
 import { isQuorum } from "./quorum.ts";
 import type { Leader, Transfer } from "./role.ts";
-import type { Series } from "./slow-leader-state.ts";
+import type { Handover, Series } from "./slow-leader-state.ts";
 import { mostUpToDate, resign, startTransfer } from "./transfer.ts";
 import type { NodeId } from "./types.ts";
 
@@ -65,7 +65,7 @@ export function resignFromSlowLink(core: Core, leader: Leader, stalledMs: number
   const isMuchSlower = series.backlogBytes > MUCH_FASTER_RATIO * mostBytes;
   const fastest = isMuchSlower ? series.members.at(-1) : undefined;
   const target = successorOutside(core, leader, series.members) ?? fastest;
-  const hasStarted = target !== undefined && startHandover(core, leader, target, series);
+  const hasStarted = target !== undefined && startHandover(core, leader, { target, series });
   core.slowLeader = { cause: "link", successor: hasStarted ? target : null };
 }
 
@@ -73,7 +73,7 @@ export function resignFromSlowLink(core: Core, leader: Leader, stalledMs: number
  * The leader resigns when the target has the whole log. No write is then lost, and the target is
  * sure to win the election. Returns false if the target cannot take over.
  */
-function startHandover(core: Core, leader: Leader, target: NodeId, series: Series): boolean {
+function startHandover(core: Core, leader: Leader, { target, series }: Handover): boolean {
   if (typeof startTransfer(core, target) === "string") return false;
   const { catchUpMs, requestMs } = timeoutsFor(core.options.electionMs);
   const until = (core.now + (series.members.includes(target) ? requestMs : catchUpMs)) as Millis;
@@ -92,7 +92,7 @@ function endOverdueHandover(core: Core, leader: Leader, transfer: Transfer): voi
   const { series } = transfer.resignation;
   leader.transfer = null;
   const successor = successorOutside(core, leader, series.members);
-  if (successor !== null) return resign(core, leader, series, successor);
+  if (successor !== null) return resign(core, leader, { series, target: successor });
   core.resignation &&= { ...core.resignation, backlogBytes: 0 };
 }
 

@@ -63,7 +63,7 @@ export function onPollResponse(core: Core, role: Follower, m: MessageOf<"preVote
 export function onTakeoverRequest(core: Core, leader: Leader, from: NodeId): void {
   const isAhead = (leader.progress.get(from)?.ackedIndex ?? 0) > core.log.committed;
   const isStalled = core.commitTimer.stalledMs(core.now) >= core.options.electionMs;
-  // On a slow link to the leader, the requests of followers without clients arrive first. Those may
-  // be slow too, so the leader resigns instead, which keeps track of the members that were tried.
+  // On slow links, some followers are ahead by chance, and their links may be slow too. So the
+  // leader resigns instead, which keeps track of the members that were tried.
   if (isAhead && isStalled && !awaitsCongestedFollowers(core, leader)) startTransfer(core, from);
 }

@@ -4,7 +4,7 @@
  */
 import type { Core } from "./core.ts";
 import type { Leader } from "./role.ts";
-import type { Series } from "./slow-leader-state.ts";
+import type { Handover } from "./slow-leader-state.ts";
 import type { Millis } from "../../lib/clock.ts";
 import type { NodeId } from "./types.ts";
 
@@ -56,7 +56,8 @@ export function advanceTransfer(core: Core, leader: Leader): void {
   const progress = leader.progress.get(transfer.target);
   if (progress === undefined || progress.ackedIndex < core.log.lastIndex) return;
   const { resignation, target } = transfer;
-  if (resignation !== undefined) return resign(core, leader, resignation.series, target);
+  if (resignation !== undefined)
+    return resign(core, leader, { series: resignation.series, target });
   transfer.askAt = (core.now + core.options.heartbeatMs) as Millis;
   core.send(target, { type: "timeoutNow" });
 }
@@ -72,10 +73,10 @@ export function stepDown(
 }
 
 /** Steps down, and tells the voters which leaders have done so in a row (slow-leader.ts). */
-export function resign(core: Core, leader: Leader, series: Series, successor: NodeId): void {
+export function resign(core: Core, leader: Leader, { series, target }: Handover): void {
   core.resignation = { ...series, term: core.term, at: core.now };
   for (const id of core.otherVoters) core.send(id, { type: "resigned", ...series });
-  stepDown(core, leader, successor);
+  stepDown(core, leader, target);
 }
 
 /**

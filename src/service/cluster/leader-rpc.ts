@@ -13,7 +13,7 @@ import type {
   MembershipRequest,
   MemberReply,
 } from "../../net/peer/wire/call-schemas.ts";
-import { isRenewal } from "../renewal-commands.ts";
+import { isRenewal } from "./renewal-commands.ts";
 
 export type LeaderNode = Pick<
   RaftNode<unknown>,

@@ -7,25 +7,20 @@ import type { KvStore } from "../../core/kv/store.ts";
 import type { PlainCommand } from "../../core/kv/commands/command.ts";
 import type { Compare } from "../../core/kv/commands/compare.ts";
 import { prefixRange } from "../../core/kv/mvcc/query.ts";
-import type { LeaseChoice, Operation, Txn } from "../../core/kv/commands/operation.ts";
+import type { LeaseChoice, Operation } from "../../core/kv/commands/operation.ts";
 import type { SuccessResult } from "../../core/kv/commands/result.ts";
 import type { KeyValue } from "../../core/kv/mvcc/version.ts";
 import { ServiceError } from "../../net/request/errors.ts";
+import { LOCKS_PREFIX as PREFIX, OWNER_BYTES_MAX } from "../cluster/renewal-commands.ts";
 import { findHeldSince, findHolder, type HolderStore } from "./holder.ts";
 import { QUEUE_KEYS_MAX, readQueue } from "./queues.ts";
 
-const PREFIX = "locks/";
 const ALL = keyFromBytes(Buffer.from(PREFIX));
 export const ALL_LOCKS = prefixRange(ALL);
 /**
  * The limit on holders and waiters per lock. Concurrent requests to several nodes may exceed it.
  */
 export const QUEUE_MAX = 1_000;
-/**
- * Longer than any valid owner. Clients can put larger values directly into a queue, and a list of
- * those would not fit into one response.
- */
-const OWNER_BYTES_MAX = 1_024;
 
 /** The prefix of all keys in the queue of this lock. A slash in the name is escaped. */
 export function lockPrefix(name: string): Key {
@@ -97,7 +92,7 @@ export function tooManyWaiters(name: string): ServiceError {
   );
 }
 
-/** The owner of a key in a queue: its value, cut to OWNER_BYTES_MAX bytes. */
+/** The owner of a key in a queue: its value, cut so that a list of locks fits into a response. */
 export function lockOwnerOf({ value }: KeyValue): string {
   return Buffer.from(value.subarray(0, OWNER_BYTES_MAX)).toString("utf8");
 }
@@ -170,15 +165,6 @@ export function wasLockHeld({ txn }: SuccessResult): boolean {
 
 export function putLockKey(key: Key, owner: string | Uint8Array, lease: LeaseChoice): Operation {
   return { type: "put", key, value: Buffer.from(owner), lease, returnPrevious: false };
-}
-
-/** Whether the transaction only puts an existing key of a lock again, as renewals and claims do. */
-export function isLockRenewal({ compares, success, failure }: Txn): boolean {
-  const [[compare], [put]] = [compares, success];
-  if (put?.type !== "put" || !put.key.startsWith(PREFIX)) return false;
-  const isAlone = compares.length === 1 && success.length === 1 && failure.length === 0;
-  if (!isAlone || compare?.key !== put.key || put.value.length > OWNER_BYTES_MAX) return false;
-  return "number" in compare && compare.relation === "=" && compare.number > 0;
 }
 
 export function deleteLockKey(key: Key) {

@@ -5,7 +5,7 @@
  * holder.
  */
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
-import type { RenewalRelay } from "../cluster/renewal-relay.ts";
+import type { RenewalRelay } from "../renewal-relay.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
 import type { KeyValue } from "../../core/kv/mvcc/version.ts";
 import type { KvStore } from "../../core/kv/store.ts";

@@ -54,8 +54,8 @@ export const clients: readonly Mutation[] = [
     edits: [
       {
         file: "src/core/raft/proposals.ts",
-        from: 'isUrgent)) return "busy";',
-        to: 'isUrgent)) return data.map((item) => core.appendNew("command", item)) && "busy";',
+        from: 'proposal)) return "busy";',
+        to: 'proposal)) return data.map((item) => core.appendNew("command", item)) && "busy";',
       },
     ],
     tests: ["test/core/raft"],
@@ -96,8 +96,8 @@ export const clients: readonly Mutation[] = [
     edits: [
       {
         file: "src/core/raft/proposals.ts",
-        from: 'if (isBusy(core, core.role, data, isUrgent)) return "busy";\n',
-        to: `if (isBusy(core, core.role, data, isUrgent)) {
+        from: 'if (isBusy(core, core.role, proposal)) return "busy";\n',
+        to: `if (isBusy(core, core.role, proposal)) {
     for (const item of data) core.appendNew("command", item);
     return "busy";
   }

@@ -217,7 +217,7 @@ export const replication: readonly Mutation[] = [
     edits: [
       {
         file: proposals,
-        from: 'if (isBusy(core, core.role, data, isUrgent)) return "busy";',
+        from: 'if (isBusy(core, core.role, proposal)) return "busy";',
         to: "void isBusy;",
       },
     ],

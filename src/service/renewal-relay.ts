@@ -5,22 +5,18 @@
  * The leader reports only success. Every other result comes from this node once it has caught up.
  * A renewal may thus happen twice, which is harmless.
  */
-import type { AuthInfo } from "../../core/kv/auth/users.ts";
-import type { Lease } from "../../core/kv/leases.ts";
-import type { LeaseId } from "../../core/kv/mvcc/version.ts";
-import { uint64Of } from "../../lib/bytes.ts";
-import type { Timeouts } from "../../lib/timeouts.ts";
-import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
-import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
-import type {
-  RelayedRenewal,
-  RenewalTarget,
-  Renewed,
-} from "../../net/peer/wire/renewal-schemas.ts";
-import { type Call, callWithTimeout } from "../../net/request/call.ts";
-import { asServiceError } from "../../net/request/errors.ts";
-import type { Permissions } from "../auth/permissions.ts";
-import { LeaderCalls, type LeaderCallsDeps } from "./leader-calls.ts";
+import type { AuthInfo } from "../core/kv/auth/users.ts";
+import type { Lease } from "../core/kv/leases.ts";
+import type { LeaseId } from "../core/kv/mvcc/version.ts";
+import { uint64Of } from "../lib/bytes.ts";
+import type { Timeouts } from "../lib/timeouts.ts";
+import { asCallError, PeerCallError } from "../net/peer/sending/peer-link.ts";
+import type { PeerCalls } from "../net/peer/wire/peer-calls.ts";
+import type { RelayedRenewal, RenewalTarget, Renewed } from "../net/peer/wire/renewal-schemas.ts";
+import { type Call, callWithTimeout } from "../net/request/call.ts";
+import { asServiceError } from "../net/request/errors.ts";
+import type { Permissions } from "./auth/permissions.ts";
+import { LeaderCalls, type LeaderCallsDeps } from "./cluster/leader-calls.ts";
 
 export interface RenewalRelayDeps extends Omit<LeaderCallsDeps, "calls"> {
   readonly calls: Pick<PeerCalls, "renew">;
