@@ -97,6 +97,7 @@ export async function openNode(
       hasWaiters,
       isCongested: (peer) => transport.isCongested(peer),
       probeBacklog: (peer) => transport.probeBacklog(peer),
+      hasWriteQueue: (peer) => transport.supports(peer, "writeQueue"),
       pauseMs: followCpuLimit(jobs),
     },
     random,

@@ -3,7 +3,8 @@
  * follower whose link the writes have filled, and that follower's clients must keep their leases.
  *
  * The leader reports only success. Every other result comes from this node once it has caught up.
- * A renewal may thus happen twice, which is harmless.
+ * A renewal may thus happen twice, and either copy may be late. So the leader only restarts a TTL,
+ * and never changes it.
  */
 import type { AuthInfo } from "../core/kv/auth/users.ts";
 import type { Lease } from "../core/kv/leases.ts";
@@ -14,7 +15,7 @@ import { asCallError, PeerCallError } from "../net/peer/sending/peer-link.ts";
 import type { PeerCalls } from "../net/peer/wire/peer-calls.ts";
 import type { RelayedRenewal, RenewalTarget, Renewed } from "../net/peer/wire/renewal-schemas.ts";
 import { type Call, callWithTimeout } from "../net/request/call.ts";
-import { asServiceError } from "../net/request/errors.ts";
+import { asServiceError, ServiceError } from "../net/request/errors.ts";
 import type { Permissions } from "./auth/permissions.ts";
 import { LeaderCalls, type LeaderCallsDeps } from "./cluster/leader-calls.ts";
 
@@ -29,11 +30,10 @@ export interface RenewalRelayDeps extends Omit<LeaderCallsDeps, "calls"> {
 interface LocalRenewals {
   renew(id: LeaseId, call: Call): Promise<Lease | null>;
   readonly locks: {
-    renew(
-      holding: { readonly name: string; readonly token: number },
-      ttlMs: number,
+    findRenewable(
+      target: Extract<RenewalTarget, { readonly type: "lock" }>,
       call: Call,
-    ): Promise<{ readonly key: string; readonly owner: string }>;
+    ): Promise<{ readonly key: string; readonly owner: string; readonly lease: LeaseId } | null>;
   };
 }
 
@@ -44,7 +44,17 @@ export interface Renewal<Target extends RenewalTarget> {
   readonly call: Call;
   /** Resolves when this node has applied all writes that were acknowledged before the call. */
   readonly caughtUp: Promise<unknown>;
-  readonly renewHere: () => Promise<RenewedOf<Target> | null>;
+  /**
+   * After a call of `stopRelaying`, only the result of `renewHere` counts. That function returns
+   * false if the leader's result has already been used.
+   */
+  readonly renewHere: (stopRelaying: () => boolean) => Promise<RenewedOf<Target> | null>;
+}
+
+/** A renewal in the queue of calls to the leader. */
+interface Attempt {
+  readonly renewal: RelayedRenewal;
+  mayHaveArrived: boolean;
 }
 
 /** A call carries this many renewals at most, so that the longest names fit into its reply. */
@@ -53,20 +63,25 @@ const LEASES_PER_CALL = 1_024;
 
 export class RenewalRelay {
   readonly #deps: RenewalRelayDeps;
-  readonly #calls: LeaderCalls<RelayedRenewal, Renewed | null>;
+  readonly #calls: LeaderCalls<Attempt, Renewed | null>;
 
   constructor(deps: RenewalRelayDeps) {
     this.#deps = deps;
-    this.#calls = new LeaderCalls<RelayedRenewal, Renewed | null>(deps, {
+    this.#calls = new LeaderCalls<Attempt, Renewed | null>(deps, {
       callsMax: 8,
       immediateCalls: 1,
       sizeMax: LEASES_PER_CALL,
-      sizeOf: ({ target }) => (target.type === "lock" ? LEASES_PER_CALL / LOCKS_PER_CALL : 1),
+      sizeOf: ({ renewal }) =>
+        renewal.target.type === "lock" ? LEASES_PER_CALL / LOCKS_PER_CALL : 1,
       notLeader: null,
-      async call(leader, renewals) {
+      async call(leader, attempts) {
+        for (const attempt of attempts) attempt.mayHaveArrived = true;
+        const renewals = attempts.map(({ renewal }) => renewal);
         const call = deps.calls.renew(leader, renewals, deps.timeouts.requestMs);
         const reply = await call.catch(asCallError);
-        return reply instanceof PeerCallError ? renewals.map(() => null) : reply;
+        if (!(reply instanceof PeerCallError)) return reply;
+        for (const attempt of attempts) attempt.mayHaveArrived = reply.sent;
+        return attempts.map(() => null);
       },
     });
   }
@@ -83,26 +98,32 @@ export class RenewalRelay {
   }: Renewal<Target>): Promise<RenewedOf<Target> | null> {
     const { clock, timeouts } = this.#deps;
     return new Promise((resolve, reject) => {
-      let isEnded = false;
+      const attempts: Attempt[] = [];
+      let isRelaying = true;
       let cancel: () => unknown = () => {};
-      const askLater = (): void => {
-        cancel = clock.after(timeouts.peerMs / 2, () => {
-          cancel = this.#calls.submit(this.#requestOf(target, call), (renewed) => {
-            if (isEnded) return;
-            if (renewed === null) return askLater();
-            isEnded = true;
-            resolve(renewed as RenewedOf<Target>);
-          });
+      const stopRelaying = (): boolean => {
+        const wasRelaying = isRelaying;
+        isRelaying = false;
+        cancel();
+        return wasRelaying;
+      };
+      const ask = (): void => {
+        const attempt = { renewal: this.#requestOf(target, call), mayHaveArrived: false };
+        attempts.push(attempt);
+        cancel = this.#calls.submit(attempt, (renewed) => {
+          if (renewed === null) askLater();
+          else if (stopRelaying()) resolve(renewed as RenewedOf<Target>);
         });
       };
-      if (call.mayForward) askLater();
-      const end = (): void => {
-        isEnded = true;
-        cancel();
+      const askLater = (): void => {
+        if (isRelaying) cancel = clock.after(timeouts.peerMs / 2, ask);
       };
+      if (call.mayForward) askLater();
       // A second renewal long after the first would keep the lease of a dead client for too long.
-      const renewed = caughtUp.then(() => (isEnded ? null : renewHere()));
-      renewed.finally(end).then(resolve, reject);
+      const renewed = caughtUp.then(() => (isRelaying ? renewHere(stopRelaying) : null));
+      renewed.finally(stopRelaying).then(resolve, (error: unknown) => {
+        reject(attempts.some(({ mayHaveArrived }) => mayHaveArrived) ? unconfirmed(error) : error);
+      });
     });
   }
 
@@ -119,8 +140,12 @@ export class RenewalRelay {
       client,
       mayForward: false,
     };
-    if (target.type === "lock")
-      return { type: "lock", ...(await service.locks.renew(target, target.ttlMs, call)) };
+    if (target.type === "lock") {
+      const held = await service.locks.findRenewable(target, call);
+      if (held === null) return null;
+      const lease = await service.renew(held.lease, call);
+      return lease?.ttlMs === target.ttlMs ? { type: "lock", ...held } : null;
+    }
     const lease = await service.renew(uint64Of(BigInt(target.id)), call);
     return lease && { type: "lease", ...lease };
   }
@@ -138,6 +163,13 @@ export class RenewalRelay {
 
 function authInfoOf({ token, ...user }: NonNullable<RelayedRenewal["author"]>): AuthInfo {
   return token === null ? user : { ...user, token };
+}
+
+/** This node has failed to renew, but the leader may have succeeded. */
+function unconfirmed(error: unknown): unknown {
+  if (!(error instanceof ServiceError) || !error.retryable) return error;
+  const text = `the leader may have applied the renewal, but did not confirm it: ${error.message}`;
+  return new ServiceError("COMMIT_TIMEOUT", text, { cause: error, retryable: true });
 }
 
 /** Any other error than a ServiceError is a bug, and is thrown again. */

@@ -24,6 +24,8 @@ export interface WriteQueueDeps {
   readonly guard: Guard;
   readonly timeouts: Pick<Timeouts, "peerMs" | "requestMs">;
   readonly windowBytesMin: number;
+  /** If false, writes bypass the window. */
+  readonly isPaced: () => boolean;
   /** Called repeatedly while writes fail here, or wait for longer than a request timeout. */
   readonly onLate: () => void;
 }
@@ -98,8 +100,7 @@ export class WriteQueue {
   withdraw(ticket: Ticket): boolean {
     if (!this.#waiting.delete(ticket)) return false;
     this.#waitingBytes -= ticket.bytes;
-    const now = this.#deps.clock.now();
-    if (now - ticket.since >= this.#targetMs) this.#reportLate(now);
+    this.#reportLate(this.#deps.clock.now());
     return true;
   }
 
@@ -153,8 +154,10 @@ export class WriteQueue {
 
   #send(ticket: Ticket, now: number): void {
     ticket.since = now;
-    this.#sent.add(ticket);
-    this.#sentBytes += ticket.bytes;
+    if (this.#deps.isPaced()) {
+      this.#sent.add(ticket);
+      this.#sentBytes += ticket.bytes;
+    }
     ticket.write.send(ticket);
   }
 

@@ -93,6 +93,31 @@ describe("at a member that is behind", () => {
     expect(follower.store.get(held.key).modRevision).toBe(modRevision);
   });
 
+  test("a late copy of a renewal does not shorten the lock after the next renewal", async () => {
+    const { leader, follower, held, holding } = await start();
+    const gate = Promise.withResolvers<void>();
+    const forwarded = Promise.withResolvers<void>();
+    lab.onCall = ({ type }) => (type === "forward" ? gate.promise : Promise.resolve());
+    lab.onForwarded = async () => forwarded.resolve();
+    await follower.service.locks.renew(holding, TTL_MS, within(30_000));
+    await leader.service.locks.renew(holding, 2 * TTL_MS, within());
+    gate.resolve();
+    await forwarded.promise;
+    await follower.service.write(putOf("later", "1"), within());
+    await follower.service.write(putOf("later", "2"), within());
+    const { lease } = leader.store.get(held.key);
+    expect(leader.store.leases.get(lease).ttlMs).toBe(2 * TTL_MS);
+  });
+
+  test("the leader changes no TTL, and a failure after its call is unknown", async () => {
+    const { leader, follower, held, holding } = await start();
+    await leaveBehind(follower, leader);
+    const before = leader.store.get(held.key);
+    const error = await failure(follower.service.locks.renew(holding, TTL_MS / 2, within(1_500)));
+    expect(error).toMatchObject({ code: "COMMIT_TIMEOUT", outcome: "unknown", retryable: true });
+    expect(leader.store.get(held.key)).toEqual(before);
+  });
+
   test("a lease or lock that has ended meanwhile is not reported as renewed", async () => {
     const { leader, follower, holding } = await start();
     await leaveBehind(follower, leader);
@@ -133,12 +158,18 @@ describe("at a member that is behind", () => {
     const anonymous = within(1_500);
     const refused = [...renewBoth(by("eve", 1_500)), ...renewBoth(anonymous)];
     for (const error of await Promise.all(refused.map(failure)))
-      expect(error).toMatchObject({ code: "READ_TIMEOUT" });
+      expect(error).toMatchObject({ code: "COMMIT_TIMEOUT" });
     expect([leader.store.commands, leader.store.leases.get(LEASE).deadline]).toEqual([
       commands,
       deadline,
     ]);
   });
+});
+
+test("concurrent renewals of one lock all succeed", async () => {
+  const { follower, held, holding } = await start();
+  const renewals = [1, 2, 3].map(() => follower.service.locks.renew(holding, TTL_MS, within()));
+  expect(await Promise.all(renewals)).toEqual([held, held, held]);
 });
 
 describe("a batch of renewals", () => {

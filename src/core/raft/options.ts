@@ -47,6 +47,8 @@ export interface RaftOptions {
    * for a confirmation, so that a later call has a more recent result.
    */
   readonly probeBacklog?: (peer: NodeId) => LinkBacklog;
+  /** Whether the peer has the capability `writeQueue`. If omitted, all peers have it. */
+  readonly hasWriteQueue?: (peer: NodeId) => boolean;
   /** The interval between `tick` inputs. A much longer gap means that the process was paused. */
   readonly tickMs: number;
   /** Limits of one append message. It always holds at least one entry, however large. */

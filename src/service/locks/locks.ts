@@ -7,7 +7,8 @@
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import type { RenewalRelay } from "../renewal-relay.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
-import type { KeyValue } from "../../core/kv/mvcc/version.ts";
+import type { Compare } from "../../core/kv/commands/compare.ts";
+import type { KeyValue, LeaseId } from "../../core/kv/mvcc/version.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import type { Scheduler } from "../../lib/scheduler.ts";
 import type { Call } from "../../net/request/call.ts";
@@ -19,6 +20,7 @@ import { findHeldSince } from "./holder.ts";
 import {
   ALL_LOCKS,
   checkHeld,
+  keyCompare,
   lockKey,
   type ListedQueue,
   type LockRequest,
@@ -144,16 +146,34 @@ export class Locks {
       target: { type: "lock", name, token, ttlMs },
       call,
       caughtUp: readBarrier.waitForReadIndex(writer.deadline()),
-      renewHere: async () => {
+      renewHere: async (stopRelaying) => {
         const held = this.#find(holding, writer);
         if (held === null) return null;
         const put = putLockKey(held.key, held.value, { kind: "ttl", ttlMs });
-        const revision = await writer.guarded(compareSameCreateRevision(held), put);
-        return revision === null ? null : { type: "lock", ...lockOf(held) };
+        const putIf = async (compare: Compare): Promise<boolean> =>
+          (await writer.guarded(compare, put)) !== null;
+        // If the leader responds first, this put can arrive after the client's next renewal. It
+        // must not replace the TTL of that renewal.
+        const isRenewed =
+          (await putIf(keyCompare(held.key, "modRevision", held.modRevision))) ||
+          (stopRelaying() && (await putIf(compareSameCreateRevision(held))));
+        return isRenewed ? { type: "lock", ...lockOf(held) } : null;
       },
     });
     if (renewed === null) throw notHeld(name);
     return { key: renewed.key as Key, token, owner: renewed.owner };
+  }
+
+  /** Returns the held lock if a renewal of its own lease gives it this TTL, and otherwise null. */
+  async findRenewable(
+    wanted: LockToken & { readonly ttlMs: number },
+    call: Call,
+  ): Promise<(HeldLock & { readonly lease: LeaseId }) | null> {
+    await this.#deps.readBarrier.waitLinearizable(call);
+    const held = this.#find(wanted, new LockWriter(this.#deps, call));
+    const lease = held && this.#waiterLeases.of(held);
+    if (held === null || lease?.isTtlLease !== true || lease.ttlMs !== wanted.ttlMs) return null;
+    return { ...lockOf(held), lease: lease.id };
   }
 
   /**

@@ -28,12 +28,13 @@ const QUIET = {};
 
 /** A leader of three voters, whose followers always respond to heartbeats. */
 class SlowLeader extends TestLeader {
-  readonly link: { backlogs: readonly string[] };
+  readonly link: { backlogs: readonly string[]; isOld: boolean };
   readonly sent = [];
 
-  constructor(link = { backlogs: [] }) {
+  constructor(link = { backlogs: [], isOld: false }) {
     super("n1,n2,n3", {
       probeBacklog: (id) => ({ bytes: 0, ms: link.backlogs.includes(id) ? 1_000 : 0 }),
+      hasWriteQueue: () => !link.isOld,
       tickMs: STEP_MS,
       logBytesMax: 2 ** 30,
       unappliedEntriesMax: 10_000,
@@ -185,6 +186,12 @@ describe("after a series has tried every majority", () => {
     const leader = new SlowLeader().follows({ backlogBytes: 3 * TRIAL_BYTES });
     const returned = { successor: "n2", members: ["n1", "n2"], backlogBytes: 3 * TRIAL_BYTES };
     expect(leader.run(2 * LASTING_MS, OVERLOAD)).toMatchObject(returned);
+  });
+
+  test("leadership does not return to a member of 0.11.0, which would not campaign", () => {
+    const leader = new SlowLeader().follows({ backlogBytes: 3 * TRIAL_BYTES });
+    leader.link.isOld = true;
+    expect(leader.run(3 * LASTING_MS, OVERLOAD)).toBeNull();
   });
 
   test("a predecessor that does not catch up gets no second try", () => {

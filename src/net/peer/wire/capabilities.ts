@@ -17,6 +17,8 @@ const HEADERS = {
   resignation: "quorate-resignation",
   /** `promise` in the response to a heartbeat. */
   leasePromise: "quorate-lease-promise",
+  /** The peer has a queue of writes, and follows the rules of resignation that belong to it. */
+  writeQueue: "quorate-write-queue",
 } as const;
 
 export type Capability = keyof typeof HEADERS;
