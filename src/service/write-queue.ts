@@ -22,7 +22,7 @@ export interface WriteQueueDeps {
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
   readonly guard: Guard;
-  readonly timeouts: Pick<Timeouts, "peerMs" | "requestMs">;
+  readonly timeouts: Pick<Timeouts, "peerMs" | "requestMs" | "silenceMs">;
   readonly windowBytesMin: number;
   /** If false, writes bypass the window. */
   readonly isPaced: () => boolean;
@@ -70,6 +70,7 @@ export class WriteQueue {
   #isPolling = false;
   #isDeferred = false;
   #lateAt = Number.NEGATIVE_INFINITY;
+  #pausedUntil = Number.NEGATIVE_INFINITY;
 
   constructor(deps: WriteQueueDeps) {
     this.#deps = deps;
@@ -126,8 +127,14 @@ export class WriteQueue {
     this.#admitSoon();
   }
 
-  /** The entries of an earlier leader may never arrive. */
+  /**
+   * The entries of an earlier leader may never arrive. After an overload, the new leader first gets
+   * the renewals that the handover has delayed, so that they do not wait for a second large write.
+   */
   #onLeaderChange(): void {
+    const { clock, timeouts } = this.#deps;
+    const now = clock.now();
+    if (now - this.#lateAt < timeouts.silenceMs) this.#pausedUntil = now + this.#targetMs;
     this.#sent.clear();
     this.#sentBytes = 0;
     this.#admitSoon();
@@ -149,7 +156,7 @@ export class WriteQueue {
 
   /** The size of the next write does not matter, so a write of any size gets its turn. */
   #hasRoom(now: number): boolean {
-    return this.#sentBytes < this.#windowBytes(now);
+    return now >= this.#pausedUntil && this.#sentBytes < this.#windowBytes(now);
   }
 
   #send(ticket: Ticket, now: number): void {
@@ -216,6 +223,7 @@ export class WriteQueue {
       if (ticket.index > delivered) break;
       this.onDelivered(ticket);
     }
+    this.#admit();
     const now = clock.now();
     const [oldestWaiting] = this.#waiting;
     const [oldestSent] = this.#sent;

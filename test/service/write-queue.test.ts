@@ -130,6 +130,18 @@ test("the writes that an earlier leader has not delivered do not block the next 
   expect(seen.sent).toEqual(["lost", "next"]);
 });
 
+test("after an overload, writes let renewals reach a new leader first", () => {
+  const { queue, leaders, seen, add, runFor } = setUp();
+  add("lost", WINDOW_BYTES);
+  queue.withdraw(add("late", 10));
+  add("next", 10);
+  leaders.update({ term: 2, role: "follower", leader: "n3" });
+  runFor(400);
+  expect(seen.sent).toEqual(["lost"]);
+  runFor(200);
+  expect(seen.sent).toEqual(["lost", "next"]);
+});
+
 test("writes are reported as late when they fail in the queue, or wait a request timeout", () => {
   const { queue, seen, add, runFor } = setUp();
   add("first", WINDOW_BYTES);
