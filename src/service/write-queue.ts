@@ -31,18 +31,17 @@ export interface WriteQueueDeps {
 }
 
 export interface QueuedWrite {
-  readonly bytes: number;
-  readonly deadline: Millis;
-  /** Sends the write. Its sender must later report the end of its way to the queue. */
-  send(ticket: Ticket): void;
-  /** Called instead of `send` if the write could not end by its deadline. */
-  refuse(): void;
+  /** Must send the write, and later report the end of its way to the queue. */
+  onTurn(ticket: Ticket): void;
+  /** Called instead of `onTurn` if the write could not end by its deadline. */
+  onTooLate(): void;
 }
 
 /** A write's place in the queue, and then in the window. */
 export interface Ticket {
   readonly write: QueuedWrite;
   readonly bytes: number;
+  readonly deadline: Millis;
   /** When the write began to wait or, once it is on its way, when it was sent. */
   since: number;
   /** The index of its entry, if the leader has reported it. */
@@ -84,9 +83,10 @@ export class WriteQueue {
   }
 
   /** Sends the write now if the window has room, and otherwise after those that already wait. */
-  add(write: QueuedWrite): Ticket {
+  add(write: QueuedWrite, commandBytes: number, deadline: Millis): Ticket {
     const now = this.#deps.clock.now();
-    const ticket = { write, bytes: write.bytes + ENTRY_HEADER_BYTES, since: now, index: null };
+    const bytes = ENTRY_HEADER_BYTES + commandBytes;
+    const ticket = { write, bytes, deadline, since: now, index: null };
     if (this.#waiting.size === 0 && this.#hasRoom(now)) {
       this.#send(ticket, now);
       return ticket;
@@ -165,7 +165,7 @@ export class WriteQueue {
       this.#sent.add(ticket);
       this.#sentBytes += ticket.bytes;
     }
-    ticket.write.send(ticket);
+    ticket.write.onTurn(ticket);
   }
 
   /** Writes that end together make room for the next ones together. */
@@ -184,7 +184,7 @@ export class WriteQueue {
       if (!this.#hasRoom(now)) return;
       if (this.#isTooLate(ticket, now)) {
         this.withdraw(ticket);
-        ticket.write.refuse();
+        ticket.write.onTooLate();
       } else {
         this.#waiting.delete(ticket);
         this.#waitingBytes -= ticket.bytes;
@@ -197,8 +197,8 @@ export class WriteQueue {
    * Under a lasting overload, every write reaches the front shortly before its deadline, and all
    * would time out on their way. So such a write leaves its room to those behind it.
    */
-  #isTooLate({ write, bytes, since }: Ticket, now: number): boolean {
-    const leftMs = write.deadline - now;
+  #isTooLate({ deadline, bytes, since }: Ticket, now: number): boolean {
+    const leftMs = deadline - now;
     if (leftMs <= 0) return true;
     if (leftMs >= Math.min(now - since, LATENCY_MARGIN * this.#latencyMs)) return false;
     return this.#waitingBytes - bytes >= this.#windowBytes(now);

@@ -157,7 +157,7 @@ export class Writer {
   }
 }
 
-class PendingWrite implements LeaderRequestSteps {
+class PendingWrite implements LeaderRequestSteps, QueuedWrite {
   readonly #deps: WriterDeps;
   #command: Uint8Array;
   readonly #deadline: Millis;
@@ -205,16 +205,14 @@ class PendingWrite implements LeaderRequestSteps {
     if (!this.#isChecked && encodeForFirstRelease(this.#command, store) !== null)
       return this.#catchUpAndRecheck();
     this.#isChecked = true;
-    const write: QueuedWrite = {
-      bytes: this.#command.length,
-      deadline: this.#deadline,
-      send: (ticket) => this.#sendNow(ticket),
-      refuse: () => this.#finish(congested()),
-    };
-    this.#ticket = this.#lane.queue.add(write);
+    this.#ticket = this.#lane.queue.add(this, this.#command.length, this.#deadline);
   }
 
-  #sendNow(ticket: Ticket): void {
+  onTooLate(): void {
+    this.#finish(congested());
+  }
+
+  onTurn(ticket: Ticket): void {
     const { leaders, node } = this.#deps;
     const { queue, forwarding, isUrgent } = this.#lane;
     const onReply = (reply: ForwardResult): void => this.#onReply(reply, ticket);

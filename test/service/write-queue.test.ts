@@ -29,13 +29,11 @@ function setUp() {
     isPaced: () => seen.isPaced,
     onLate: () => seen.lateAt.push(events.now),
   });
-  const add = (name, bytes: number, timeoutMs = 60_000) =>
-    queue.add({
-      bytes,
-      deadline: events.now + timeoutMs,
-      send: (ticket) => queue.onAppended(ticket, seen.sent.push(name)),
-      refuse: () => seen.refused.push(name),
-    });
+  const add = (name, bytes: number, timeoutMs = 60_000) => {
+    const onTurn = (ticket) => queue.onAppended(ticket, seen.sent.push(name));
+    const onTooLate = () => seen.refused.push(name);
+    return queue.add({ onTurn, onTooLate }, bytes, events.now + timeoutMs);
+  };
   const runFor = (ms: number) => {
     let isOver = false;
     events.after(ms, () => (isOver = true));
