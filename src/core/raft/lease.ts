@@ -35,7 +35,7 @@ function allowedBy({ options }: Core, { electionMs, leaseMs }: LeasePromise): nu
   return Math.min(leaseMs, Math.floor((electionMs * options.leaseMs) / options.electionMs));
 }
 
-/** Starts the lease anew, because a quorum has confirmed the round that was sent at `sentAt`. */
+/** Restarts the lease, because a quorum has confirmed the round that was sent at `sentAt`. */
 export function renewLease(core: Core, leader: Leader, sentAt: Millis): void {
   if (!leader.mayLease) return;
   leader.leaseFrom = sentAt;
