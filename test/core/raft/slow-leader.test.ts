@@ -117,6 +117,12 @@ describe("a leader stays", () => {
     expect(leader.run(3 * LASTING_MS, conditions)).toBeNull();
   });
 
+  test("if no further writes follow the backlog in its log", () => {
+    const leader = new SlowLeader();
+    leader.propose();
+    expect(leader.run(3 * LASTING_MS, { backlogs: FOLLOWERS, acknowledging: [] })).toBeNull();
+  });
+
   test("through short bursts", () => {
     const leader = new SlowLeader();
     for (let burst = 0; burst < 4; burst++) {
