@@ -6,7 +6,8 @@ import { ReadinessProbes } from "../../src/client/readiness.ts";
 import { stableCluster } from "../support/stable-leader.ts";
 
 test("both probes pass at a healthy node, and that for a quorum fails without one", async () => {
-  await using cluster = await stableCluster();
+  const cluster = await stableCluster();
+  onTestFinished(() => cluster[Symbol.asyncDispose]());
   const [leader, ...followers] = cluster.members;
   const endpoint = parseEndpoint(leader.url);
   const http = new HttpClient({}, 60_000);

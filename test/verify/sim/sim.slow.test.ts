@@ -44,8 +44,8 @@ test.each([
   expect(run.kind === "failure" ? run.error : "").toBe("");
 });
 
-test("seed 17: a follower reads from a deposed leader, and gets no stale index", async () => {
-  const run = await runScenario(scenarioOf("17"), { trace: false });
+test("seed 77: a follower reads from a deposed leader, and gets no stale index", async () => {
+  const run = await runScenario(scenarioOf("77"), { trace: false });
   if (run.kind === "failure") throw new Error([run.error, ...run.lines].join("\n"));
   const reached = run.result.rare.map(([state]) => state);
   expect(reached).toContain("a follower asked a deposed leader for a read index");
