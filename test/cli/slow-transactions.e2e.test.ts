@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import type { ServerResponse } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import { respond, serve } from "../client/scripted-node.ts";
@@ -34,7 +35,8 @@ async function recordingProxy({ timesOut = false } = {}) {
       const timeoutMs = Number(headers["quorate-timeout-ms"]);
       transactions.push({ operations: JSON.parse(body).success.length, timeoutMs });
       const timeout = { code: "COMMIT_TIMEOUT", error: "too late", outcome: "unknown" };
-      if (timesOut) return respond(response, timeout, 504);
+      // Like a node, it waits for most of the timeout. The client retries an early error.
+      if (timesOut) return sleep(0.75 * timeoutMs).then(() => respond(response, timeout, 504));
     }
     const content = body !== "" && { body, headers: { "content-type": "application/json" } };
     const result = await fetch(cli.endpoints + path, { method, ...content });
@@ -89,7 +91,7 @@ test.each([
   async ({ count, more, isNamed }) => {
     const { transactions, flags } = await recordingProxy({ timesOut: true });
     const undo = await undoOfDelete("late/", count);
-    const { code, stderr } = await cli.call([...undo, ...flags, ...more]);
+    const { code, stderr } = await cli.call([...undo, ...flags, ...more, "--timeout", "6s"]);
     expect(code).toBe(4);
     expect(stderr.includes("--no-atomic")).toBe(isNamed);
     expect(transactions).toHaveLength(1);
