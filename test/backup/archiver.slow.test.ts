@@ -11,7 +11,7 @@ import { readStore } from "../../src/backup/reading/read-store.ts";
 import { timelinesIn } from "../../src/backup/reading/select-timeline.ts";
 import { segmentName } from "../../src/core/storage/segment.ts";
 import { Jobs } from "../../src/lib/jobs.nodejs.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { putOf, within } from "../service/lab.ts";
 import { startArchiver } from "./scheduled-node.ts";
 import { Prng } from "../support/prng.ts";

@@ -8,7 +8,7 @@ import { encryptedTarget } from "../../src/backup/targets/encryption.ts";
 import { FolderTarget } from "../../src/backup/targets/folder-target.ts";
 import { readStore } from "../../src/backup/reading/read-store.ts";
 import { Jobs } from "../../src/lib/jobs.nodejs.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { Lab, type LabOptions, putOf, within } from "../service/lab.ts";
 import { startArchiver } from "./scheduled-node.ts";
 import { until } from "../support/until.ts";

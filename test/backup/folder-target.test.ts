@@ -15,7 +15,7 @@ import { text } from "node:stream/consumers";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { FolderTarget } from "../../src/backup/targets/folder-target.ts";
 import { backupName } from "../../src/backup/targets/target.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 
 test("concurrent backups with the same name do not corrupt each other", async () => {
   const folder = temporaryFolder();

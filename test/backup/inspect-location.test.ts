@@ -4,7 +4,7 @@ import { basename, join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { expect, test } from "vitest";
 import { inProcess } from "../cli/in-process.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { archive, flip } from "./sample-archive.ts";
 
 async function inspect(folder: string, ...flags: string[]) {

@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { readSelected } from "../../src/backup/reading/read-backup.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 
 test("a file that is removed before it is opened causes one error, and no crash", async () => {
   const file = join(temporaryFolder(), "backup");

@@ -10,7 +10,7 @@ import { FolderTarget } from "../../src/backup/targets/folder-target.ts";
 import { readStore } from "../../src/backup/reading/read-store.ts";
 import { restore } from "../../src/server/offline/restore.ts";
 import { encodeCommand } from "../../src/core/kv/commands/command.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { inProcess } from "../cli/in-process.ts";
 import { put } from "../core/kv/fixtures.ts";
 import { archive, at, flip, NOON } from "./sample-archive.ts";

@@ -19,7 +19,7 @@ import { openS3 } from "../../src/backup/targets/s3-target.ts";
 import { type BackupTarget, backupName } from "../../src/backup/targets/target.ts";
 import { OperatorError } from "../../src/lib/operator-error.ts";
 import { readBackup } from "../../src/backup/reading/read-backup.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { until } from "../support/until.ts";
 
 const MIB = 1024 * 1024;

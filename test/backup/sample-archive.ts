@@ -20,7 +20,7 @@ import { makeEntry } from "../../src/core/raft/entry.ts";
 import { configurationOf, encodeConfiguration } from "../../src/core/raft/membership.ts";
 import { snapshotBytes } from "../../src/core/storage/snapshot-format.ts";
 import { put } from "../core/kv/fixtures.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 
 export const NOON = Date.UTC(2026, 4, 4, 12);
 export const at = (second: number) => ({ at: new Date(NOON + 1_000 * second) });

@@ -20,7 +20,7 @@ import { configurationOf } from "../../src/core/raft/membership.ts";
 import { snapshotBytes } from "../../src/core/storage/snapshot-format.ts";
 import { originOf } from "../../src/server/bootstrap/origin-file.ts";
 import { put } from "../core/kv/fixtures.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { NOON } from "./sample-archive.ts";
 
 /** A cluster that starts at `second` with a backup. Each write takes ten seconds, and is a part. */

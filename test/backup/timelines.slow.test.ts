@@ -10,7 +10,7 @@ import { beginningOf, listTimelines } from "../../src/backup/layout/timelines.ts
 import { formatChoices } from "../../src/cli/choices.ts";
 import { inProcess } from "../cli/in-process.ts";
 import { key } from "../core/kv/fixtures.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { archive, at, flip } from "./sample-archive.ts";
 import { firstCluster } from "./sample-timelines.ts";
 

@@ -9,7 +9,7 @@ import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { contentOf } from "../service/backup-helpers.ts";
 import { keyFor } from "../service/lab.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { preloading } from "./folders/pull-control.ts";
 import { inProcess } from "./in-process.ts";
 import { PROGRAM, printed, quorate } from "./run.ts";

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { Encrypter, generateIdentity, identityToRecipient } from "age-encryption";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { KV } from "../../src/etcd/proto/etcd_pb.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { snapshotFrom } from "../etcd/files/fixtures.ts";
 import { type EtcdSite, startEtcdSite } from "../etcd/api/etcd-site.ts";
 import { RpcClient } from "../etcd/api/rpc-client.ts";

@@ -6,7 +6,7 @@ import { gzipSync } from "node:zlib";
 import type { Command } from "commander";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { createProgram } from "../../src/cli/program.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { clientOf } from "../client/fixtures.ts";
 import { CliFixture } from "./fixture.ts";
 import { inProcess } from "./in-process.ts";

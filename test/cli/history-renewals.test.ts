@@ -1,7 +1,7 @@
 /** The table of `quorate history` leaves out renewals of locks, also with `--from`. */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { call } from "../support/client.ts";
 import { CliFixture } from "./fixture.ts";
 

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { call } from "../support/client.ts";
 import { until } from "../support/until.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { type RunOptions, PROGRAM, printed, CliProcess } from "./run.ts";
 import { CliFixture } from "./fixture.ts";
 

@@ -8,7 +8,7 @@ import { Output } from "../../src/cli/output.ts";
 import { boltRecord, writeBolt } from "../../src/etcd/files/bolt-writer.ts";
 import { keyRecordOf } from "../../src/etcd/files/records.ts";
 import { encodeCommand } from "../../src/core/kv/commands/command.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { fixtureOf, storeFrom, VERSIONS } from "../etcd/files/fixtures.ts";
 import { commandOf } from "../core/kv/commands.ts";
 import { apply } from "../core/kv/fixtures.ts";

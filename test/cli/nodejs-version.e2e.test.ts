@@ -1,6 +1,6 @@
 /** The program on Node.js 23.0 to 23.7, which lack the Zstandard functions that undici needs. */
 import { expect, test } from "vitest";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { quorate } from "./run.ts";
 
 const REMOVE = 'delete process.getBuiltinModule("node:zlib").createZstdDecompress;';

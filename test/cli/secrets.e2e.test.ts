@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { formatChoices } from "../../src/cli/choices.ts";
 import { createProgram } from "../../src/cli/program.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { LONG_TIMEOUTS } from "../support/stable-leader.ts";
 import { CliFixture, UNREACHABLE_URL } from "./fixture.ts";
 import { writeFiles } from "./folders/files.ts";

@@ -3,7 +3,7 @@ import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { expect, onTestFinished, test } from "vitest";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { clientOf } from "../client/fixtures.ts";
 import { fixtureOf, storeFrom } from "../etcd/files/fixtures.ts";
 import { NodeProcess } from "../support/node-process.ts";

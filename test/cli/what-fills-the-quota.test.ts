@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { QuorateClient } from "../../src/client/client.ts";
 import { watchSpace } from "../../src/server/space-monitor.ts";
 import { startEtcdSite } from "../etcd/api/etcd-site.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { putOf, within } from "../service/lab.ts";
 import { inProcess } from "./in-process.ts";
 

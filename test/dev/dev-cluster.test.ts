@@ -4,7 +4,7 @@ import { createServer } from "node:http";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { DevCluster } from "../../dev/local-cluster/cluster.ts";
 import { freePorts } from "../support/ports.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 
 /** Three fake nodes that share one server, which sends these responses in order. */
 async function clusterWith(responses: readonly (readonly [number, object])[]) {

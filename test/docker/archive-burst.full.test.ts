@@ -3,7 +3,7 @@ import { chmodSync } from "node:fs";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { readStore } from "../../src/backup/reading/read-store.ts";
 import { printed, quorate } from "../cli/run.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { PROGRAM } from "../support/node-process.ts";
 import { until } from "../support/until.ts";
 import { engineMissing } from "./engine.ts";

@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { CliFixture } from "../cli/fixture.ts";
 import { filesOf, writeFiles } from "../cli/folders/files.ts";
 import { printed } from "../cli/run.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { Certificates } from "../support/certificates.ts";
 import { isProxyMissing } from "../support/example-proxy.ts";
 import { cleanEnv } from "../support/node-process.ts";

@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { parseAllDocuments } from "yaml";
 import { QuorateClient } from "../../src/client/index.ts";
 import { PROGRAM } from "../cli/run.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { Cluster } from "../support/cluster.ts";
 import { blocksOf, sectionOf, textOf } from "./manual.ts";
 

@@ -11,7 +11,7 @@ import { delimiter, join } from "node:path";
 import { expect, test } from "vitest";
 import { PROGRAM } from "../cli/run.ts";
 import { ROOT, threeFreePorts, toolMissing } from "../dev/make-run.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { until } from "../support/until.ts";
 import { comparable, stepsOf, textOf } from "./manual.ts";
 import { Shell } from "./shell.ts";

@@ -8,7 +8,7 @@ import {
   retireEtcdData,
 } from "../../src/server/bootstrap/directory/member-directory.ts";
 import { CliFixture } from "../cli/fixture.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { blocksOf, sectionOf, stepsOf, textOf } from "./manual.ts";
 
 const GUIDE = textOf("docs/ETCD.md");

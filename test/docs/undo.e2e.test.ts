@@ -1,7 +1,7 @@
 /** The commands of docs/UNDO.md print what the page shows. */
 import { expect, onTestFinished, test } from "vitest";
 import { CliFixture } from "../cli/fixture.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { blocksOf, stepsOf, textOf, withoutTimes } from "./manual.ts";
 
 const page = textOf("docs/UNDO.md");

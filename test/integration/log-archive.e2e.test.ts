@@ -7,7 +7,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { openTarget } from "../../src/backup/targets/open-target.ts";
 import { readStore } from "../../src/backup/reading/read-store.ts";
 import { ContentHash } from "../../src/service/content-hash.nodejs.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { printed, quorate } from "../cli/run.ts";
 import { contentOf } from "../service/backup-helpers.ts";
 import { call, put } from "../support/client.ts";

@@ -1,6 +1,7 @@
 /** `--root-password` on real nodes. */
 import { expect, onTestFinished, test } from "vitest";
-import { backupIn, temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
+import { backupIn } from "../server/bootstrap/data-dirs.ts";
 import { basic, call } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 import { until } from "../support/until.ts";

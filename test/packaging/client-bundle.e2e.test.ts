@@ -7,7 +7,7 @@ import { build } from "rolldown";
 import { expect, onTestFinished, test } from "vitest";
 import { bundle } from "../../dev/build/bundle.ts";
 import { CliFixture } from "../cli/fixture.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 
 test("the client works in a CommonJS bundle, which has no import.meta.url", async () => {
   const cli = await CliFixture.start();

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { beforeEach, expect, onTestFinished, test } from "vitest";
 import { GIVE_UP } from "../../src/server/bootstrap/swap/advice.ts";
 import { canMount, SmallDisk } from "../support/small-disk.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const WANTS = "etc/systemd/system/multi-user.target.wants";

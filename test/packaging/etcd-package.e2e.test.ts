@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readFileSync, readlinkSync, writeFileSync } from
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { buildEtcdDebian } from "../../dev/release/debian.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 
 const hasDpkg = spawnSync("dpkg-divert", ["--version"]).status === 0;
 

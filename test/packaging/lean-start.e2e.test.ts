@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { CliFixture } from "../cli/fixture.ts";
 import { CliProcess } from "../cli/run.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { freePorts } from "../support/ports.ts";
 import { until } from "../support/until.ts";
 

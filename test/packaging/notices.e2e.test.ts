@@ -9,7 +9,7 @@ import { packageLicenses } from "../../dev/build/licenses.ts";
 import { billOfMaterials } from "../../dev/build/sbom.ts";
 import about from "../../package.json" with { type: "json" };
 import { freePorts } from "../support/ports.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 
 const IN_SWAGGER_UI = ["swagger-ui-dist", "react", "dompurify", "normalize.css"];
 

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { NodeProcess } from "../support/node-process.ts";
 import { freePorts } from "../support/ports.ts";
 import { eventually } from "../support/until.ts";
-import { temporaryFolder } from "./bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 
 const MODES = [
   {

@@ -5,7 +5,7 @@ import { CliProcess } from "../cli/run.ts";
 import { freePorts } from "../support/ports.ts";
 import { canMount, SmallDisk } from "../support/small-disk.ts";
 import { until } from "../support/until.ts";
-import { temporaryFolder } from "./bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 
 const MIB = 1024 * 1024;
 const withMounts = test.skipIf(!canMount());

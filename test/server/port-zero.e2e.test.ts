@@ -4,7 +4,7 @@ import { QuorateClient } from "../../src/client/index.ts";
 import { CliProcess } from "../cli/run.ts";
 import { freePorts } from "../support/ports.ts";
 import { until } from "../support/until.ts";
-import { temporaryFolder } from "./bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 
 const ANY_PORTS = ["--client-listen=127.0.0.1:0", "--peer-listen=127.0.0.1:0"];
 const CHOSEN = /^http:\/\/127\.0\.0\.1:[1-9]\d*$/;

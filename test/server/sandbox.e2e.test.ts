@@ -8,7 +8,7 @@ import { describe, expect, onTestFinished, test } from "vitest";
 import { cleanEnv, PROGRAM } from "../support/node-process.ts";
 import { freePorts } from "../support/ports.ts";
 import { until } from "../support/until.ts";
-import { temporaryFolder } from "./bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 
 /** Runs a program for which some calls fail with EPERM. `name=N` matches the first argument. */
 const FILTER = `

@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { bundleTesting } from "../../dev/build/testing.ts";
 import { QuorateClient } from "../../src/client/index.ts";
-import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { PROGRAM } from "../support/node-process.ts";
 import { eventually, until } from "../support/until.ts";
 

@@ -3,7 +3,7 @@ import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { Folder } from "../../../src/cli/folders/folder.ts";
 import { Mirror } from "../../../src/cli/folders/mirror.ts";
-import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { sized } from "../../support/sized.ts";
 import { filesOf } from "./files.ts";
 

@@ -1,7 +1,7 @@
 /** Starts commands whose order of steps a test decides, so that no result depends on timing. */
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { until } from "../../support/until.ts";
 import type { CliFixture } from "../fixture.ts";
 import type { Result, RunOptions } from "../run.ts";

@@ -3,7 +3,7 @@ import { execFileSync, spawnSync } from "node:child_process";
 import * as fs from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { CliFixture } from "../fixture.ts";
 import { PROGRAM } from "../run.ts";
 import { filesOf, jsonLines, putLock, setKeys, skippedIn, writeFiles } from "./files.ts";

@@ -5,7 +5,7 @@ import { Minimatch } from "minimatch";
 import { describe, expect, test } from "vitest";
 import { textToByteString } from "../../../src/lib/buffer.nodejs.ts";
 import { exclusionsOf } from "../../../src/cli/folders/exclusions.ts";
-import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { writeFiles } from "./files.ts";
 
 const LEAVES = [

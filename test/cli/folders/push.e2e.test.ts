@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, readdirSync, symlinkSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { CliFixture } from "../fixture.ts";
 import { printed } from "../run.ts";
 import { type Files, filesOf, keysOf, putLock, revisionOf, setKeys, writeFiles } from "./files.ts";

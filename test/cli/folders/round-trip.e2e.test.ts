@@ -6,7 +6,7 @@ import { chmodSync, statSync } from "node:fs";
 import { join } from "node:path";
 import * as fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { sized } from "../../support/sized.ts";
 import { eventually } from "../../support/until.ts";
 import { CliFixture } from "../fixture.ts";

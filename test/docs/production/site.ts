@@ -3,7 +3,7 @@ import { randomInt } from "node:crypto";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { expect, onTestFinished } from "vitest";
-import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { cleanEnv, PROGRAM } from "../../support/node-process.ts";
 import { blocksOf, sectionOf, textOf } from "../manual.ts";
 import { Shell } from "../shell.ts";

@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { Maintenance } from "../../../src/etcd/proto/etcd_pb.ts";
 import { readNewestState } from "../../../src/server/offline/stopped-members.ts";
 import { inProcess } from "../../cli/in-process.ts";
-import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { eventually } from "../../support/until.ts";
 import { linearizable, putOf, within } from "../../service/lab.ts";
 import { startEtcdSite } from "./etcd-site.ts";

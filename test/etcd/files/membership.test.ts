@@ -10,7 +10,7 @@ import { decodeRaftSnapshot } from "../../../src/etcd/files/member-records.ts";
 import { type Membership, MembershipLog } from "../../../src/etcd/files/membership.ts";
 import { encodeFields } from "./encode-fields.ts";
 import { Entry, type WalRecord, walRecords } from "../../../src/etcd/files/wal.ts";
-import { temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { finish, sourceOf, unpackFolder } from "./fixtures.ts";
 
 const file = join(import.meta.dirname, "fixtures/membership.json.br");

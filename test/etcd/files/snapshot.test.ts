@@ -16,7 +16,8 @@ import { readBackup } from "../../../src/backup/reading/read-backup.ts";
 import { restore } from "../../../src/server/offline/restore.ts";
 import { verifyPassword } from "../../../src/service/auth/secrets.nodejs.ts";
 import { apply, compact, del, put } from "../../core/kv/fixtures.ts";
-import { contentsOf, temporaryFolder } from "../../server/bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { contentsOf } from "../../server/bootstrap/data-dirs.ts";
 import {
   finish,
   fixtureOf,

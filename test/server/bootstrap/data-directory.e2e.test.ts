@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { retireEtcdData } from "../../../src/server/bootstrap/directory/member-directory.ts";
 import { readIdentity } from "../../../src/core/driver/identity.ts";
 import { ReadOnlyNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
-import { temporaryFolder } from "./data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import {
   NODE_FILES,
   create,

@@ -12,7 +12,7 @@ import { clusterIdFromEtcdId } from "../../../src/service/cluster/member-ids.nod
 import { writeBolt } from "../../../src/etcd/files/bolt-writer.ts";
 import { readIdentity, writeIdentity } from "../../../src/core/driver/identity.ts";
 import { ReadOnlyNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
-import { temporaryFolder } from "./data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import {
   etcd,
   ORIGIN,

@@ -1,8 +1,6 @@
 /** Helpers that create and read data directories and backups for the offline commands. */
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { onTestFinished } from "vitest";
 import { must } from "../../../src/lib/assert.ts";
 import { readIdentity } from "../../../src/core/driver/identity.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
@@ -14,13 +12,6 @@ import { Lab, linearizable, putOf, within } from "../../service/lab.ts";
 export const MEMBERS = new Map(
   ["n1", "n2", "n3"].map((name, at) => [name as NodeId, `http://127.0.0.1:500${at + 1}`]),
 );
-
-/** Creates a directory that is removed when the test ends. */
-export function temporaryFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-test-"));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  return folder;
-}
 
 /** Writes a backup with every kind of data. Returns the file and the store that it came from. */
 export async function backupIn(folder: string) {

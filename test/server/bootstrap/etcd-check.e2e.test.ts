@@ -8,7 +8,7 @@ import { keyRecordOf } from "../../../src/etcd/files/records.ts";
 import { quorate } from "../../cli/run.ts";
 import { fixtureOf, sourceOf } from "../../etcd/files/fixtures.ts";
 import { freePorts } from "../../support/ports.ts";
-import { temporaryFolder } from "./data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const SMALL = { env: { NODE_OPTIONS: "--max-old-space-size=100" } };
 

@@ -16,7 +16,7 @@ import { readBackup } from "../../../src/backup/reading/read-backup.ts";
 import { readStatus } from "../../../src/server/bootstrap/swap/status.ts";
 import { ReadOnlyNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
 import { fixtureOf, historyIn, storeFrom, VERSIONS } from "../../etcd/files/fixtures.ts";
-import { temporaryFolder } from "./data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 /** A single member opens no port. */
 const withoutPeers = {

@@ -5,7 +5,8 @@ import { expect, test } from "vitest";
 import { crc32c } from "../../../src/lib/crc32c.ts";
 import { openNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
 import { parseJsonLines, quorate } from "../../cli/run.ts";
-import { filesIn, temporaryFolder } from "./data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { filesIn } from "./data-dirs.ts";
 
 const GOLDEN = join(import.meta.dirname, "../../golden/v0.1/n4");
 const LOG = "wal-0000000000000001.log";

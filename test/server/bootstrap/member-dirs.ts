@@ -22,7 +22,7 @@ import {
 import { memberPathsOf } from "../../../src/server/bootstrap/directory/member-directory.ts";
 import { restore } from "../../../src/server/offline/restore.ts";
 import { fixtureOf } from "../../etcd/files/fixtures.ts";
-import { temporaryFolder } from "./data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 interface Start {
   readonly command?: "etcd" | "serve";

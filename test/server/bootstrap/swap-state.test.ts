@@ -11,7 +11,7 @@ import {
 } from "../../../src/server/bootstrap/swap/state.ts";
 import { openStorage } from "../../../src/core/storage/open.ts";
 import { fixtureOf } from "../../etcd/files/fixtures.ts";
-import { temporaryFolder } from "./data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 async function builtState() {
   const path = temporaryFolder();

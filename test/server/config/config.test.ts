@@ -6,7 +6,7 @@ import { NATIVE_BEHAVIOR } from "../../../src/server/config/compatibility.ts";
 import { formatAsFlags } from "../../../src/server/config/config.ts";
 import { settingsByFlag, variableOf } from "../../../src/server/config/settings.ts";
 import { configWith } from "./configuration.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 type Values = Record<string, string>;
 

@@ -5,7 +5,8 @@ import { KvStore } from "../../../src/core/kv/store.ts";
 import { writeInitialState } from "../../../src/server/bootstrap/initial-state.ts";
 import { convertedMemberIdentity } from "../../../src/server/bootstrap/swap/converted-membership.ts";
 import { restore } from "../../../src/server/offline/restore.ts";
-import { backupIn, temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { backupIn } from "../bootstrap/data-dirs.ts";
 import { Site, urlOf } from "./machines.ts";
 import { onRealFiles, recoverAndStart } from "./operator.ts";
 

@@ -9,7 +9,8 @@ import { openStorage } from "../../../src/core/storage/open.ts";
 import { EMPTY_WRITE } from "../../../src/core/storage/wal.ts";
 import { waitUntilDurable, withLockedDisk } from "../../../src/server/bootstrap/offline-disk.ts";
 import { recover } from "../../../src/server/offline/recover.ts";
-import { contentsOf, filesIn, temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { contentsOf, filesIn } from "../bootstrap/data-dirs.ts";
 
 const NOOP = { kind: "noop", data: new Uint8Array() };
 

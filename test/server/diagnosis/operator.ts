@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { inspectDisk } from "../../../src/server/bootstrap/inspect.ts";
 import { recover } from "../../../src/server/offline/recover.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 /** Runs an offline command on a copy of the simulated disk, and copies the result back. */
 export async function onRealFiles({ disk }, command) {

@@ -10,7 +10,7 @@ import { Cluster, serve, temporaryDirectory } from "../../support/cluster.ts";
 import { cleanEnv, NodeProcess, PROGRAM } from "../../support/node-process.ts";
 import { freePorts } from "../../support/ports.ts";
 import { until } from "../../support/until.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 type Command = "serve" | "etcd";
 type Harm = "damaged" | "empty" | "missing";

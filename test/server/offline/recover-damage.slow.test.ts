@@ -16,7 +16,8 @@ import { waitUntilDurable, withLockedDisk } from "../../../src/server/bootstrap/
 import { type Loss, recover, type RecoverOptions } from "../../../src/server/offline/recover.ts";
 import { restore } from "../../../src/server/offline/restore.ts";
 import { canMount, SmallDisk } from "../../support/small-disk.ts";
-import { backupIn, contentsOf, filesIn, temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { backupIn, contentsOf, filesIn } from "../bootstrap/data-dirs.ts";
 import { prepare } from "../bootstrap/member-dirs.ts";
 
 const name = "n1" as NodeId;

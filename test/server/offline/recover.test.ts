@@ -14,7 +14,8 @@ import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../../src/cor
 import { openStorage } from "../../../src/core/storage/open.ts";
 import { StorageError } from "../../../src/core/storage/storage-error.ts";
 import { EMPTY_WRITE } from "../../../src/core/storage/wal.ts";
-import { backupIn, contentsOf, filesIn, MEMBERS, temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { backupIn, contentsOf, filesIn, MEMBERS } from "../bootstrap/data-dirs.ts";
 
 const name = "n2" as NodeId;
 let dataDir: string;

@@ -15,7 +15,8 @@ import { openNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
 import { StorageError } from "../../../src/core/storage/storage-error.ts";
 import { chunksOf, sums } from "../../core/kv/fixtures.ts";
 import { canMount, SmallDisk } from "../../support/small-disk.ts";
-import { backupIn, contentsOf, filesIn, MEMBERS, temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { backupIn, contentsOf, filesIn, MEMBERS } from "../bootstrap/data-dirs.ts";
 
 let folder: string;
 let backup: Awaited<ReturnType<typeof backupIn>>;

@@ -20,7 +20,8 @@ import { flip } from "../../backup/sample-archive.ts";
 import { inProcess } from "../../cli/in-process.ts";
 import { put } from "../../core/kv/fixtures.ts";
 import { memoryInUse } from "../../support/memory-in-use.ts";
-import { backupIn, temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { backupIn } from "../bootstrap/data-dirs.ts";
 
 const SEGMENTS = 48;
 const SEGMENT_BYTES = 256 * 1024;

@@ -5,7 +5,7 @@ import { describe, expect, onTestFinished, test } from "vitest";
 import { quorate } from "../../cli/run.ts";
 import { cleanEnv, PROGRAM } from "../../support/node-process.ts";
 import { freePorts } from "../../support/ports.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const preload = (code: string) => `--import="data:text/javascript,${encodeURIComponent(code)}"`;
 

@@ -7,7 +7,7 @@ import { put } from "../../support/client.ts";
 import { cleanEnv, PROGRAM } from "../../support/node-process.ts";
 import { freePorts } from "../../support/ports.ts";
 import { eventually, until } from "../../support/until.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const COMMANDS = {
   serve: "serve --client-listen=CLIENT --peer-listen=PEER",

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { CliProcess } from "../../cli/run.ts";
 import { freePorts } from "../../support/ports.ts";
 import { until } from "../../support/until.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const preload = (code: string) => ({
   NODE_OPTIONS: `--import="data:text/javascript,${encodeURIComponent(code)}"`,

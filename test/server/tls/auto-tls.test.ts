@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { describe, expect, test, vi } from "vitest";
 import { autoTlsFiles, renewAutoTls } from "../../../src/server/tls/auto-tls.ts";
 import { validityPeriod, selfSign } from "../../../src/server/tls/certs/authority.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const log = { warn: () => {} };
 

@@ -8,7 +8,7 @@ import { CertsFolder } from "../../../src/server/tls/certs/folder.ts";
 import { readTlsFiles } from "../../../src/cli/tls-flags.ts";
 import { readCredentials } from "../../../src/server/tls/credentials.ts";
 import { SAVED_AS } from "../../support/text-encodings.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const BRAINPOOL = `-----BEGIN CERTIFICATE-----
 MIIBkTCCATagAwIBAgIUMIwgJv/YRzVm3ShSH4F7xnrUwvMwCgYIKoZIzj0EAwIw

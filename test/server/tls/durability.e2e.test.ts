@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { createSecureContext } from "node:tls";
 import { describe, expect, test } from "vitest";
 import { PROGRAM } from "../../cli/run.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const hasStrace = spawnSync("strace", ["-V"]).error === undefined;
 const MODULE = new URL("../../../src/server/tls/auto-tls.ts", import.meta.url);

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { CertsFolder } from "../../../src/server/tls/certs/folder.ts";
 import { LiveCredentials } from "../../../src/server/tls/live-credentials.ts";
 import { validityWarning } from "../../../src/server/tls/validity.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { temporaryDirectory } from "../../support/cluster.ts";
 import { until } from "../../support/until.ts";
 

@@ -15,7 +15,7 @@ import { openSecurity } from "../../../src/server/tls/security.ts";
 import { configWith } from "../config/configuration.ts";
 import { ALGORITHM, CA, certify, forHost } from "../../support/certificate-chains.ts";
 import { until } from "../../support/until.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { testJobs } from "../../support/jobs.ts";
 
 const root = await certify("root", null, [CA]);

@@ -10,7 +10,7 @@ import { RpcClient } from "../../../etcd/api/rpc-client.ts";
 import { cleanEnv, PROGRAM } from "../../../support/node-process.ts";
 import { freePorts } from "../../../support/ports.ts";
 import { until } from "../../../support/until.ts";
-import { temporaryFolder } from "../../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../../support/temporary-folder.ts";
 
 function linkIn(folder: string): string {
   symlinkSync(PROGRAM, join(folder, "etcd"));

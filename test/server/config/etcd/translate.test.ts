@@ -17,7 +17,7 @@ import {
   withEtcdFlags,
 } from "../../../../src/server/config/etcd/translate.ts";
 import { SAVED_AS } from "../../../support/text-encodings.ts";
-import { temporaryFolder } from "../../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../../../support/temporary-folder.ts";
 
 type Env = Record<string, string>;
 
