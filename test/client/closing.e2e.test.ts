@@ -84,7 +84,7 @@ test("close ends a wait that is retrying during an outage", async () => {
 
 test("the manual's program ends on SIGTERM as a waiter and as the holder", async () => {
   const guide = readFileSync(new URL("../../docs/CLIENT.md", import.meta.url), "utf8");
-  const [, code = ""] = /### Shut down\n[^]*?```js\n([^]*?)```/.exec(guide) ?? [];
+  const [, code = ""] = /## Shut down\n[^]*?```js\n([^]*?)```/.exec(guide) ?? [];
   const library = JSON.stringify(import.meta.resolve("../../src/client/index.ts"));
   const program = code
     .replace('"quorate-client"', library)
