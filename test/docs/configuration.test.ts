@@ -1,7 +1,6 @@
-/** docs/CONFIGURATION.md: its sample file is valid, and it lists every setting in a group. */
+/** docs/CONFIGURATION.md: its sample file is valid, and it lists every setting under its topic. */
 import { expect, test } from "vitest";
-import { groupOf } from "../../dev/docs/settings.ts";
-import { settingsByFlag } from "../../src/server/config/settings.ts";
+import { flagOf, settingKeys, topics } from "../../src/server/config/settings.ts";
 import { configWith } from "../server/config/configuration.ts";
 import { blocksOf, sectionOf, textOf } from "./manual.ts";
 
@@ -27,12 +26,14 @@ test("the sample file requires client certificates, until it also has a root pas
   });
 });
 
-test("every setting is listed in its group", () => {
-  for (const flag of settingsByFlag.keys()) {
-    expect(sectionOf(page, groupOf(flag))).toContain(`\n|\`--${flag}\`|`);
+test("every setting is listed under its topic", () => {
+  for (const [title, topic] of Object.entries(topics)) {
+    for (const key of Object.keys(topic)) {
+      expect(sectionOf(page, title)).toContain(`\n|\`--${flagOf(key)}\`|`);
+    }
   }
 });
 
-test("a setting without a group is an error", () => {
-  expect(() => groupOf("colour")).toThrow("--colour must match exactly one group");
+test("no setting is defined in two topics", () => {
+  expect(Object.values(topics).flatMap(Object.keys)).toEqual(settingKeys);
 });

@@ -27,7 +27,6 @@ import { type Compatibility, NATIVE_BEHAVIOR } from "./compatibility.ts";
 import { portsWithTls, tlsSettingsProblem } from "./tls-settings.ts";
 import {
   flagOf,
-  type Setting,
   type SettingKey,
   settingKeys,
   settings,
@@ -35,6 +34,7 @@ import {
   type SettingValues,
   variableOf,
 } from "./settings.ts";
+import type { Setting } from "./topics/setting.ts";
 
 /** Settings whose final values depend on other settings. */
 interface Derived {
