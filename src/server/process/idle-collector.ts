@@ -3,6 +3,9 @@
  * allocates, so an idle node would keep the memory of a compaction or a burst of requests.
  * Shrinking the heap stops the node for 30 to 150 ms, and discards optimized code, which halves the
  * rate of the next burst. So it waits for a long pause in reads and writes.
+ *
+ * The start is an exception. Loading the program inflates the young generation, and there is hardly
+ * any optimized code to lose yet. So a small heap shrinks in the first quiet interval.
  */
 
 export interface IdleCollectorDeps {
@@ -27,6 +30,10 @@ export const IDLE_CHECKS = 10;
 export const SHRINK_CHECKS = 60;
 /** Some nodes are never idle. They collect after this many intervals of light load. */
 export const LIGHT_LOAD_CHECKS = 60;
+/** The start of a node lasts for this many intervals. */
+export const START_CHECKS = 5;
+/** Up to this size, the heap shrinks quickly enough to do so at the start. */
+const SMALL_HEAP_BYTES = 96 * 1024 * 1024;
 /** A collection must be able to free this much, and this share of the data. */
 const GARBAGE_BYTES_MIN = 16 * 1024 * 1024;
 const GARBAGE_SHARE = 1 / 32;
@@ -43,6 +50,8 @@ export class IdleCollector {
   /** The estimated garbage since the last collection. */
   #garbageBytes = 0;
   #allocatedBytes = 0;
+  /** The remaining intervals in which the heap may shrink without a long pause. */
+  #startChecks = START_CHECKS;
 
   constructor(deps: IdleCollectorDeps) {
     this.#deps = deps;
@@ -65,7 +74,10 @@ export class IdleCollector {
     this.#lightLoadChecks = isWorthwhile && !isBusy ? this.#lightLoadChecks + 1 : 0;
     this.#idleChecks = isQuiet && (isWorthwhile || this.#isShrinkDue) ? this.#idleChecks + 1 : 0;
     this.#operations = operations;
-    const shrinksHeap = this.#idleChecks >= SHRINK_CHECKS;
+    const isSmall = dataBytes + allocatedBytes < SMALL_HEAP_BYTES;
+    const shrinksAtStart = this.#startChecks > 0 && isQuiet && isSmall;
+    this.#startChecks = shrinksAtStart ? 0 : Math.max(0, this.#startChecks - 1);
+    const shrinksHeap = shrinksAtStart || this.#idleChecks >= SHRINK_CHECKS;
     const isIdle = shrinksHeap || (isWorthwhile && this.#idleChecks >= IDLE_CHECKS);
     if (!isIdle && this.#lightLoadChecks < LIGHT_LOAD_CHECKS) return;
     this.#garbageBytes = 0;

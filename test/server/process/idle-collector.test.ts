@@ -6,13 +6,14 @@ import {
   IdleCollector,
   LIGHT_LOAD_CHECKS,
   SHRINK_CHECKS,
+  START_CHECKS,
 } from "../../../src/server/process/idle-collector.ts";
 import { startCollection } from "../../../src/server/process/garbage-collection.ts";
 import { eventually } from "../../support/until.ts";
 
 const MIB = 1024 * 1024;
 
-function nodeWith(dataBytes: number) {
+function startingNodeWith(dataBytes: number) {
   const node = { activeMs: 0, allocatedBytes: 0, dataBytes, operations: 0, collections: [] };
   const collector = new IdleCollector({
     activeMs: () => node.activeMs,
@@ -31,9 +32,43 @@ function nodeWith(dataBytes: number) {
     }
     return node.collections.length;
   };
-  run(1);
   return { node, run };
 }
+
+/** A node that has left its start behind, without a collection. */
+function nodeWith(dataBytes: number) {
+  const started = startingNodeWith(dataBytes);
+  started.run(START_CHECKS, { operations: 1 });
+  return started;
+}
+
+test("a small node shrinks its heap once, in the first quiet second of its start", () => {
+  const { node, run } = startingNodeWith(MIB);
+  expect(run(1, { activeMs: 900, allocated: 10 * MIB })).toBe(0);
+  expect(run(1, { activeMs: 20, operations: 20 })).toBe(0);
+  expect(run(1)).toBe(1);
+  run(1_000);
+  expect(node.collections).toEqual([{ shrinksHeap: true }]);
+});
+
+test("the shrink at the start frees the garbage of loading, so no other collection follows", () => {
+  const { node, run } = startingNodeWith(MIB);
+  run(1, { activeMs: 900, allocated: 40 * MIB });
+  run(1_000);
+  expect(node.collections).toEqual([{ shrinksHeap: true }]);
+});
+
+test("a node that serves requests throughout its start keeps its optimized code", () => {
+  const { run } = startingNodeWith(MIB);
+  run(START_CHECKS, { activeMs: 20, operations: 20 });
+  expect(run(1_000)).toBe(0);
+});
+
+test("a node with a large heap does not shrink it at the start", () => {
+  const { node, run } = startingNodeWith(200 * MIB);
+  node.allocatedBytes = 250 * MIB;
+  expect(run(1_000)).toBe(0);
+});
 
 test("a compaction triggers one garbage collection once the node is idle", () => {
   const { node, run } = nodeWith(200 * MIB);
