@@ -1,22 +1,32 @@
 /** How `make quick` selects tests. */
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { testPathsFor } from "../../dev/quick.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { ROOT, toolMissing } from "./make-run.ts";
 
-test("selects changed tests, and the tests of changed source folders", () => {
-  const changed = [
-    "README.md",
-    "src/core/kv/mvcc/key.ts",
-    "src/core/kv/store.ts",
-    "test/http/keys.test.ts",
-  ];
-  const places = testPathsFor([...changed, "test/http/site.ts", "src/main.ts"]);
-  expect(places).toEqual(["test/conventions.test.ts", "test/core/kv/", "test/http/keys.test.ts"]);
-  expect(places.filter((place) => !existsSync(join(ROOT, place)))).toEqual([]);
+const CONVENTIONS = "test/conventions.test.ts";
+
+test("selects the conventions, whatever has changed", () => {
+  expect(testPathsFor([])).toEqual([CONVENTIONS]);
+  expect(testPathsFor(["README.md"])).toEqual([CONVENTIONS]);
+});
+
+test("selects a changed test, unless it needs real processes", () => {
+  const changed = ["test/core/kv/mvcc/key.test.ts", "test/dev/quick.e2e.test.ts"];
+  expect(testPathsFor(changed)).toEqual([CONVENTIONS, "test/core/kv/mvcc/key.test.ts"]);
+});
+
+test("selects the tests in the folder of a changed module that import it", () => {
+  const selected = testPathsFor(["src/server/process/idle-collector.ts"]);
+  expect(selected).toContain("test/server/process/idle-collector.test.ts");
+  expect(selected).not.toContain("test/server/process/v8-flags.test.ts");
+});
+
+test("selects the test of a changed module in another folder", () => {
+  expect(testPathsFor(["dev/docs/ratio-plot.ts"])).toContain("test/docs/ratio-plot.test.ts");
 });
 
 test.skipIf(toolMissing !== null)("make quick passes SINCE as the base commit", () => {
