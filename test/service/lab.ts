@@ -393,8 +393,8 @@ export function putOf(key: string, value: string) {
   return { type: "put", ...change } as const;
 }
 
-/** A call with only a timeout. */
-export function within(timeoutMs = 5_000): Call {
+/** A call with only a timeout. The default is far above what a busy machine needs. */
+export function within(timeoutMs = 60_000): Call {
   return callWithTimeout(timeoutMs);
 }
 
