@@ -180,7 +180,9 @@ export class ServerCluster {
     const [program = "", ...plain] = this.kind.command(node);
     const secure = () => plain.map((word) => word.replaceAll("http:", "https:"));
     const args = this.#tls === null ? plain : [...secure(), ...this.#tls.serverFlags(`n${at}`)];
-    this.#children[at] = spawn(program, args, { stdio: ["ignore", STDERR, STDERR] });
+    // With this variable, Node.js parses a bundle of certificates at each start. etcd does not.
+    const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined };
+    this.#children[at] = spawn(program, args, { env, stdio: ["ignore", STDERR, STDERR] });
   }
 
   /** The flags with which a load program connects. */
