@@ -51,7 +51,9 @@ export const memory = {
 export const history = {
   historySeconds: {
     value: "seconds",
-    help: "Seconds to keep history, or 0 until compacted. If unset, small history stays a day.",
+    help:
+      "Seconds to keep history, or 0 until a compaction. " +
+      "If this setting is not given, a small history is kept for a day instead.",
     // Lets a watcher that was disconnected for a few minutes resume without missing events.
     byDefault: "300",
     parse: durationInUnit("s", 0, 366 * 86_400),
