@@ -27,7 +27,7 @@ cluster = $(if $(or $(is_dir_set),$(shell $(processes) hello >/dev/null 2>&1 && 
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-slow test-docker test-e2e test-oldest test-full format build release release-check audit clean sim sim-liveness sim-archive chaos soak drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage bench-wear screenshots proto site site-preview npm docker force
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-slow test-docker test-e2e test-oldest test-cluster test-full coverage format build release release-check audit clean sim sim-liveness sim-archive chaos soak drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage bench-wear screenshots proto site site-preview npm docker force
 
 ##@ Setup
 
@@ -103,7 +103,7 @@ format: $(stamp) ## Format the sources in place
 quick: $(stamp) ## Check types, lint and unit tests of changed files: make quick SINCE=main
 	@$(pinned) node dev/quick.ts $(SINCE)
 
-check: $(stamp) ## Check format, types, lint and imports, then run `make test`
+check: $(stamp) ## Check format, types, lint and imports, then run `make test` and `make test-slow`
 	npm run check
 
 test: $(stamp) ## Run the in-process tests and a smoke set of real processes
@@ -123,11 +123,21 @@ $(oldest)/$(stamp): $(oldest)/package-lock.json $(call force_without_node,$(olde
 	@sh dev/install.sh oldest
 	@touch $@
 
-slow_client_tests = $(foreach name,cluster examples failover guide locks undo-model,test/client/$(name).%)
+slow_client_tests = $(foreach name,cluster examples failover follow-cost guide locks undo-model,test/client/$(name).%)
 test-oldest: $(stamp) $(oldest)/$(stamp) ## Test the client on the oldest supported Node.js. With slow tests: ALL=1
 	PATH="$$PWD/$(oldest)/node_modules/.bin:$$PATH" node_modules/.bin/vitest run \
 		--project "fast*" --project slow --project e2e \
 		$(filter-out $(if $(ALL),,$(slow_client_tests)),$(wildcard test/client/*.test.ts))
+
+# CI runs this part of the full tier, so it must stay well below ten minutes on two cores.
+cluster_tests = backup data etcd-members exactly-once leases locks lost-quorum members \
+	membership-failover replace-nodes start-and-stop watch
+test-cluster: $(stamp) ## Test membership, leases, locks, watches and retries on real clusters
+	$(pinned) vitest run --project full $(cluster_tests:%=test/integration/%.full.test.ts)
+
+coverage: $(stamp) ## Show which source lines the in-process tests run: make coverage ONLY=core/raft
+	$(pinned) vitest run --project "fast*" --project slow --coverage \
+		--coverage.include "src/$(ONLY:%=%/)**/*.ts" $(ONLY:%=test/%/)
 
 test-full: $(stamp) ## Run all tests, including chaos, power cuts, the model checker and packaging
 	npm run test:full
@@ -157,9 +167,11 @@ fuzz: $(stamp) ## Fuzz all decoders: make fuzz SECONDS=60
 model: $(stamp) ## Model-check small clusters: make model SECONDS=300
 	@node_modules/.bin/node test/verify/model/main.ts --seconds $(or $(SECONDS),300)
 
-mutants: $(stamp) ## Run mutation tests: make mutants ONLY=E1 JOBS=2
+# The sample depends on the commit, so each commit tries other mutants.
+mutants: $(stamp) ## Run mutation tests: make mutants ONLY=E1 JOBS=2, or make mutants SAMPLE=30
 	@node_modules/.bin/node test/verify/mutants/main.ts --only "$(ONLY)" --jobs $(or $(JOBS),1) \
-		$(if $(LAYER),--layer $(LAYER)) $(if $(RECORD),--record) $(if $(SECONDS),--seconds $(SECONDS))
+		$(if $(LAYER),--layer $(LAYER)) $(if $(RECORD),--record) $(if $(SECONDS),--seconds $(SECONDS)) \
+		$(if $(SAMPLE),--sample $(SAMPLE) --seed "$(shell git rev-parse --short HEAD 2>/dev/null)")
 
 chaos: $(stamp) ## Inject faults into a cluster of real processes: make chaos SECONDS=600 NODES=5
 	@node_modules/.bin/node test/verify/chaos/main.ts --seconds $(or $(SECONDS),60) \

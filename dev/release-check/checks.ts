@@ -50,6 +50,7 @@ export function releaseChecks(): Check[] {
     tests("slow", filesOf("slow")),
     ...testsByFolder("e2e"),
     ...testsByFolder("full"),
+    { name: "mutants", command: ["make", "mutants", "SAMPLE=30", JOBS] },
     { name: "oldest", command: ["make", "test-oldest"] },
     { ...tests("mixed-releases", [MIXED_RELEASES]), needs: "TEST_OTHER_PROGRAM" },
     { name: "audit", command: ["make", "audit"] },

@@ -5,6 +5,7 @@
  * or no longer fails, the test layers run from cheapest to most expensive until one finds the bug.
  * A bug that the simulator found must be found by the simulator again. `--record` runs every layer
  * that covers the code. Each run updates the record and writes test/verify/mutants/MUTANTS.md.
+ * A run with `--sample` leaves the record alone, so that a release check changes no tracked file.
  * Exits with 1 if a bug is not found.
  */
 import { join } from "node:path";
@@ -15,6 +16,7 @@ import { killAll } from "./command.ts";
 import { filesFor, LAYERS, type Layer, NEVER_ENDS, runLayer, type Verdict } from "./layers.ts";
 import type { Mutation } from "./mutation.ts";
 import { asFinding, killersOf, type MutantRecord, readRecord, writeRecord } from "./record.ts";
+import { sampleOf } from "./sample.ts";
 import { Scratch } from "./scratch.ts";
 import { writeTable } from "./table.ts";
 
@@ -24,6 +26,9 @@ const { values } = parseArgs({
     only: { type: "string", default: "" },
     /** Only this layer. */
     layer: { type: "string" },
+    /** Only this many of the mutants, drawn with `--seed`. */
+    sample: { type: "string" },
+    seed: { type: "string", default: "" },
     record: { type: "boolean", default: false },
     jobs: { type: "string", default: "1" },
     /** How long the simulator searches for a failing seed. */
@@ -39,9 +44,11 @@ const jobs = z.coerce.number().int().min(1).max(16).parse(values.jobs);
 const layers = values.layer === undefined ? LAYERS : [z.enum(LAYERS).parse(values.layer)];
 const prefixes = values.only.split(",");
 const known: MutantRecord = readRecord(root);
-const chosen = catalogue
+const sampleSize = z.coerce.number().int().positive().optional().parse(values.sample);
+const matching = catalogue
   .filter(({ id }) => prefixes.some((prefix) => id.startsWith(prefix)))
   .filter((mutation) => layers.some((layer) => filesFor(layer, mutation) !== null));
+const chosen = sampleSize === undefined ? matching : sampleOf(matching, sampleSize, values.seed);
 if (chosen.length === 0) {
   log(`no planted bug matches "${values.only}" in the layers ${layers.join(", ")}`);
   process.exit(2);
@@ -159,7 +166,7 @@ const seconds = Math.round((performance.now() - startedAt) / 1_000);
 const survivors = chosen
   .map(({ id }) => id)
   .filter((id) => !results.some((result) => result.id === id && result.isFound));
-writeRecord(root, catalogue, known);
+if (sampleSize === undefined) writeRecord(root, catalogue, known);
 writeTable(root, chosen, { known, survivors });
 if (!process.stdout.isTTY) {
   process.stdout.write(`${JSON.stringify({ seconds, survivors, results }, null, 2)}\n`);
