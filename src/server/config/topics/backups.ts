@@ -38,7 +38,9 @@ export const backups = {
   },
   backupRecipient: {
     value: "key,…",
-    help: "The public keys of age to which scheduled backups and the archive are encrypted.",
+    help:
+      "The public keys, in the format of the tool age, " +
+      "to which scheduled backups and the log archive are encrypted.",
     byDefault: "none",
     parse: stringList(),
     unset: [],
@@ -57,10 +59,12 @@ export const backups = {
     parse: restorePoint(),
     unset: null,
   },
-  restoreIdentity: file("The secret keys of age with which --restore-from decrypts."),
+  restoreIdentity: file("A file with the secret keys (age format) that --restore-from needs."),
   ignoreBackups: {
     value: "cluster,…",
-    help: "Clusters whose backups in --backup-to must not block a first start: ids, all or none.",
+    help:
+      "Let a new cluster start although --backup-to has backups of these clusters. " +
+      "Give their ids, all or none.",
     byDefault: "all, or none with --restore-from",
     parse: clusterIds(),
     unset: [],

@@ -23,7 +23,7 @@ export const requestSizes = {
 export const clientLimits = {
   clientConnections: {
     value: "count",
-    help: "The maximum number of client connections. One address may have 10/11 of them.",
+    help: "The maximum number of client connections. One address may use 10/11 of that number.",
     byDefault: "depends on the memory, up to 12288",
     parse: wholeNumber(1, 10_000_000),
     unset: null,
@@ -43,7 +43,9 @@ export const clientLimits = {
   },
   strictReconfigCheck: {
     value: "bool",
-    help: "In the etcd API, add members or remove live voters only after 5 s with a stable leader.",
+    help:
+      "Let the etcd API add members or remove running voters " +
+      "only after 5 s with a stable leader.",
     byDefault: "true",
     parse: booleanValue(),
   },
@@ -58,7 +60,9 @@ export const authentication = {
   },
   authTokenTtl: {
     value: "seconds",
-    help: "Seconds for which a simple token is valid. Using it after a tenth of them renews it.",
+    help:
+      "Seconds for which a simple token is valid. " +
+      "A use after a tenth of that time renews the token.",
     byDefault: "300",
     parse: durationInUnit("s", 1, 366 * 86_400),
   },

@@ -67,7 +67,7 @@ export const addresses = {
   },
   peerUrl: {
     value: "url,…",
-    help: "The URLs at which other nodes reach this node, of which they use the first.",
+    help: "The URLs at which other nodes reach this node. They use only the first URL.",
     byDefault: "as in --initial-cluster, else http://<peer-listen>",
     parse: peerUrls(),
     unset: [],

@@ -43,7 +43,7 @@ export const memory = {
     "The memory for the Raft log, above which writes wait for a snapshot.",
   ),
   backupMemoryBytes: memoryPart(
-    "The memory for data that is replaced during a scheduled backup.",
+    "The memory for old values that a running scheduled backup still needs.",
     4,
   ),
 } as const satisfies SettingsTable;
@@ -52,7 +52,7 @@ export const history = {
   historySeconds: {
     value: "seconds",
     help:
-      "Seconds to keep history, or 0 until a compaction. " +
+      "Seconds to keep old revisions, or 0 to keep them until a client compacts them. " +
       "If this setting is not given, a small history is kept for a day instead.",
     // Lets a watcher that was disconnected for a few minutes resume without missing events.
     byDefault: "300",

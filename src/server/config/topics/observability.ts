@@ -9,7 +9,9 @@ const LOG_FORMATS = ["auto", "pretty", "json"] as const;
 export const metrics = {
   metricsListen: {
     value: "host:port,…",
-    help: "Additional addresses that serve only metrics and probes, without TLS unless https.",
+    help:
+      "Additional addresses that serve only metrics and probes. " +
+      "They use TLS only if they begin with https.",
     byDefault: "none",
     parse: listenAddresses(),
     unset: [],
@@ -50,7 +52,7 @@ export const logging = {
   },
   stopTimeout: {
     value: "seconds",
-    help: "Seconds allowed for a stop, in which the node ends requests and archives its writes.",
+    help: "Seconds that a stopping node may take to finish its requests and archive its writes.",
     // Docker sends SIGKILL after 10 s.
     byDefault: "9",
     parse: durationInUnit("s", 2, 3_600),

@@ -5,7 +5,7 @@ import { filePath } from "../values.ts";
 export interface Setting {
   /** The placeholder in the help. In the file, `bool` takes a boolean, and `…` an array. */
   readonly value: string;
-  /** One sentence, for `--help` and the manual. */
+  /** A sentence or two, for `--help` and the manual. */
   readonly help: string;
   /**
    * The default as input for `parse`, or only a description if the setting has an `unset` value.
