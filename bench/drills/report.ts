@@ -73,7 +73,7 @@ function cellOf(rounds: readonly Result[]): string {
   const failures = rounds.map(({ failed }) => failed);
   const pauses = rounds.map(({ pauseMs }) => roundPause(pauseMs) / 1_000);
   const lock = rounds.some(({ isLockLost }) => isLockLost) ? ", lock lost" : "";
-  return `${rangeText(failures)} / ${rangeText(pauses, 1)} s${lock}`;
+  return `${rangeText(failures)} failed, ${rangeText(pauses, 1)} s pause${lock}`;
 }
 
 export function reportOf(results: readonly Result[]): { table: string; missed: string[] } {

@@ -32,8 +32,8 @@ test("the report has a row for each fault, and names the missed goals", () => {
     ...[OWN_CLIENT, "nginx", BASELINE].map((client) => ({ fault: kill, client, ...usual })),
   ]);
   expect(table.split("\n").slice(2)).toEqual([
-    "|Restart|0 / 2.0 s, lock lost|1 / 1.0 s|1 / 1.0 s|1 / 1|",
-    "|Kill|1 / 1.0 s|1 / 1.0 s|1 / 1.0 s|1 / 1|",
+    "|Restart|0 failed, 2.0 s pause, lock lost|1 failed, 1.0 s pause|1 failed, 1.0 s pause|1 / 1|",
+    "|Kill|1 failed, 1.0 s pause|1 failed, 1.0 s pause|1 failed, 1.0 s pause|1 / 1|",
   ]);
   expect(missed).toEqual([
     "missed: Restart, Quorate's client: the lock was lost",
@@ -53,7 +53,9 @@ test("the report gives a range where the rounds differ", () => {
       return { ...usual, client: BASELINE, failed: 5, pauseMs, elections: 1 };
     }),
   ]);
-  expect(table.split("\n")[2]).toBe("|Kill|0 to 68 / 0.7 to 1.2 s|5 / 1.0 s|1 to 2 / 1|");
+  expect(table.split("\n")[2]).toBe(
+    "|Kill|0 to 68 failed, 0.7 to 1.2 s pause|5 failed, 1.0 s pause|1 to 2 / 1|",
+  );
   expect(missed).toEqual(["missed: Kill, Quorate's client: 68 failed"]);
 });
 
