@@ -73,16 +73,17 @@ const MEANINGS: Readonly<Record<Code, string>> = {
   REVISION_NOT_REACHED: "The node did not reach `min_revision` in time.",
   COMMIT_TIMEOUT: "The write was not confirmed in time.",
   FORWARD_FAILED: "The connection to the leader failed.",
-  NO_SPACE: "The quota, a prefix quota or a disk is full, or an operator raised a NOSPACE alarm.",
+  NO_SPACE:
+    "The storage quota, a prefix quota or a disk is full, or an operator raised a NOSPACE alarm.",
 };
 
 /** The codes for which `retryable` depends on the request. */
 const RETRYABLE_BY_REQUEST: Readonly<Partial<Record<Code, string>>> = {
-  LOCK_HELD: "except for renewals",
-  NOT_READY: "except for a time that was not recorded",
+  LOCK_HELD: "yes, except for a renewal",
+  NOT_READY: "yes, except for a read at a past time that the cluster has not recorded",
   // A request for a lock is safe to repeat, even if its outcome is unknown.
-  COMMIT_TIMEOUT: "for lock waiters",
-  FORWARD_FAILED: "for lock waiters",
+  COMMIT_TIMEOUT: "only for a request that waits for a lock",
+  FORWARD_FAILED: "only for a request that waits for a lock",
 };
 
 export function errorCodes(): string {

@@ -15,7 +15,7 @@ test("only the text between the markers is replaced", async () => {
   expect(page.replace(/\n\n\|.*?\|\n\n/gs, "TABLE")).toBe(
     `before\n${START}TABLE${END}\nbetween\n${START}TABLE${END}\nafter`,
   );
-  expect(page).toContain("|`COMMIT_TIMEOUT`|504|`unknown`|for lock waiters|");
+  expect(page).toContain("|`COMMIT_TIMEOUT`|504|`unknown`|only for a request that waits for");
   expect(page).toContain("|`INTERNAL`|500|`unknown`|no|");
   expect(page).toContain("|`REQUEST_TIMEOUT`|408|`not_applied`|yes|");
 });
