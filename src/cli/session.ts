@@ -126,9 +126,6 @@ export async function withSession(
   // Imported here, as the server and --help start faster without them.
   const { QuorateClient } = await import("../client/index.ts");
   const { Caller } = await import("../client/caller.ts");
-  const { skipParserOptimization } = await import("../server/process/v8-flags.ts");
-  // A flag that is set before the imports would invalidate their compile cache.
-  skipParserOptimization();
   process.stdout.on("error", (error) => exitOnOutputError(error, commandKind));
   checkArguments();
   const passwords = new Passwords(flags);

@@ -53,6 +53,36 @@ test("commands load the diff code only with --diff", async () => {
   }
 });
 
+test("simple client commands load none of the server's code", async () => {
+  const cli = await CliFixture.start({ size: 1 });
+  onTestFinished(() => cli.end());
+  for (const command of ["put key value", "get key", "member list"]) {
+    const list = join(temporaryFolder(), "loaded");
+    const args = [...command.split(" "), "-e", cli.endpoints, "--timeout", "60s"];
+    const { code, stderr } = await new CliProcess(args, { env: recordingLoads(list) }).ended;
+    expect(code, stderr).toBe(0);
+    expect(["undici/", "fastify/"].map(loadsIn(list).isLoaded), command).toEqual([true, false]);
+  }
+});
+
+test("no command invalidates the compile cache that it shares with a node", async () => {
+  const cli = await CliFixture.start({ size: 1 });
+  onTestFinished(() => cli.end());
+  const env = { NODE_COMPILE_CACHE: temporaryFolder(), NODE_DEBUG_NATIVE: "COMPILE_CACHE" };
+  // These need no session, so they fill the cache under V8's initial flags, as a node does.
+  for (const command of ["etcd --help", `inspect ${temporaryFolder()}`]) {
+    await new CliProcess(command.split(" "), { env }).ended;
+  }
+  const simple = ["put key value", "get key", "increment count", "del count"];
+  for (const command of [...simple, "history key", "export", "undo key --to 1 --dry-run"]) {
+    const args = [...command.split(" "), "-e", cli.endpoints, "--timeout", "60s"];
+    const { code, stderr } = await new CliProcess(args, { env }).ended;
+    expect(code, command).toBe(0);
+    expect(stderr).toContain("was accepted");
+    expect(stderr.match(/.*was rejected.*/g), command).toBeNull();
+  }
+});
+
 test.each([
   ["serve", (client, peer) => [`--client-listen=${client}`, `--peer-listen=${peer}`]],
   [

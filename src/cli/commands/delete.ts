@@ -3,6 +3,7 @@ import { type Command, Option } from "commander";
 import { CommandError, EXIT } from "../exit.ts";
 import { isConfirmed } from "../input.ts";
 import { onlyOnce, readName } from "../argument-parsers.ts";
+import { prepareQuickExit } from "../quick-exit.ts";
 import { type CommonOptions, type Session, withExamples, withSession } from "../session.ts";
 import { undoCommand } from "../undo/command-line.ts";
 import { pluralize } from "../units.ts";
@@ -37,6 +38,7 @@ export function addDeleteCommand(program: Command): void {
       throw new CommandError("specify exactly one of a key, --prefix and --all", EXIT.usage);
     }
     await withSession(flags, "write", async (session) => {
+      prepareQuickExit();
       if (key !== undefined) return deleteKey(session, key);
       const { prefix } = flags;
       if (prefix === undefined && flags.yes !== true) await confirm(session);

@@ -13,6 +13,7 @@ import {
   withSession,
 } from "../session.ts";
 import { atOption } from "../at-option.ts";
+import { prepareQuickExit } from "../quick-exit.ts";
 import { formatLocalTime } from "../times.ts";
 import { oneLine } from "../../lib/text.ts";
 
@@ -124,6 +125,7 @@ async function get(
   key: string,
   { revision, at, consistency, ttl = false }: GetFlags,
 ): Promise<void> {
+  prepareQuickExit();
   const found = await client.get(key, { revision, at, consistency });
   if (found === null) {
     const past = at === undefined ? revision && `revision ${revision}` : formatLocalTime(at);
@@ -140,6 +142,7 @@ async function put(
   { key, value }: { readonly key: string; readonly value: Value },
   { ttl: ttlMs, keepTtl, lease, ifVersion, ifRevision, prev: previous }: PutFlags,
 ): Promise<void> {
+  prepareQuickExit();
   const options = { ttlMs, keepTtl, lease, ifVersion, ifRevision, previous };
   const result = await client.put(key, value, options);
   const { version, revision } = result;
@@ -157,6 +160,7 @@ async function put(
 }
 
 async function increment({ client, output }: Session, key: string, by?: number): Promise<void> {
+  prepareQuickExit();
   const { value, version, revision } = await client.increment(key, by);
   output.print(String(value), { key, value, version, revision }, [value]);
 }

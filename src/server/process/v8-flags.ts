@@ -88,11 +88,6 @@ export function stopPretenuring(): void {
   setFlagsFromString("--no-allocation-site-pretenuring");
 }
 
-/** Keeps V8 from optimizing undici's HTTP parser. An exit would have to wait for that compiler. */
-export function skipParserOptimization(): void {
-  setFlagsFromString(OPTIMIZES_ONLY_CRC);
-}
-
 /** Sets the flags of this process, now and after each full collection. */
 export function setV8Flags(): void {
   const set = () => {
@@ -101,7 +96,7 @@ export function setV8Flags(): void {
   set();
   setFlagsFromString(KEEPS_CLASSES);
   setFlagsFromString(NO_FAST_API_CALLS);
-  skipParserOptimization();
+  setFlagsFromString(OPTIMIZES_ONLY_CRC);
   if (isAtLeast(process.versions.v8, 14, 6)) setFlagsFromString(SHRINKS_LATE);
   const observer = new PerformanceObserver((list) => {
     const kinds = (list.getEntries() as Collection[]).map(({ detail }) => detail.kind);
