@@ -15,7 +15,7 @@ async function drill(name: string): Promise<{ failed: number[]; pauses: number[]
   const env = { ...process.env, ONLY: `^${name}$`, ROUNDS: "1" };
   const { stdout } = await promisify(execFile)(process.execPath, [MAIN], { env });
   const row = stdout.split("\n").find((line) => line.startsWith(`|${name}|`)) ?? stdout;
-  const cells = [...row.matchAll(/(\d+) \/ (\d+\.\d) s/g)];
+  const cells = [...row.matchAll(/(\d+) failed, (\d+\.\d) s pause/g)];
   expect(cells, row).toHaveLength(5);
   const [failed = [], pauses = []] = [1, 2].map((at) => cells.map((cell) => Number(cell[at])));
   return { failed, pauses, row };
