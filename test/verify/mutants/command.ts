@@ -30,8 +30,15 @@ export function run(
   { cwd, timeoutMs }: CommandOptions,
 ): Promise<CommandResult> {
   const startedAt = performance.now();
+  // The release check sets this variable, which would redirect the report of each test run.
+  const env = { ...process.env, TEST_REPORT: undefined };
   // A separate process group lets one signal also kill the children.
-  const child = spawn(command, args, { cwd, detached: true, stdio: ["ignore", "pipe", "pipe"] });
+  const child = spawn(command, args, {
+    cwd,
+    env,
+    detached: true,
+    stdio: ["ignore", "pipe", "pipe"],
+  });
   const kill = () => {
     if (child.pid !== undefined) process.kill(-child.pid, "SIGKILL");
   };

@@ -4,9 +4,10 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "no
 import { stripTypeScriptTypes } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { sized } from "../../support/sized.ts";
 import { catalogue } from "./catalogue.ts";
+import { run } from "./command.ts";
 import { filesOf, mutate, hazardOf } from "./mutation.ts";
 import { readRecord } from "./record.ts";
 import { sampleOf } from "./sample.ts";
@@ -69,4 +70,12 @@ test("a sample has distinct mutants, and depends only on its seed", () => {
   expect(new Set(sample).size).toBe(20);
   expect(sampleOf(catalogue.toReversed(), 20, "a")).toEqual(sample);
   expect(sampleOf(catalogue, 20, "b")).not.toEqual(sample);
+});
+
+test("the tests of a mutant do not write to the report of the release check", async () => {
+  vi.stubEnv("TEST_REPORT", "report.json");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const args = ["--print", "process.env.TEST_REPORT"];
+  const { output } = await run(process.execPath, args, { cwd: root, timeoutMs: 60_000 });
+  expect(output).toContain("undefined");
 });
