@@ -3,10 +3,11 @@
  * redirects, and waits for a connection that opens slowly.
  */
 import type { Socket } from "node:net";
-import { buildConnector, interceptors } from "undici";
+import type { buildConnector } from "undici";
 import type { Endpoint } from "../client/endpoint.ts";
 import { HttpClient, type HttpRequest, type UncheckedResponse } from "../client/http-client.ts";
 import { secureContextOf, type TlsOptions } from "../client/tls-options.ts";
+import { createConnector, createRedirectInterceptor } from "../client/undici.ts";
 
 /** A proxy in front of the gateway may redirect. The limit is that of `fetch`. */
 const REDIRECTS = { maxRedirections: 20 } as const;
@@ -24,7 +25,7 @@ export class GatewayHttp {
   constructor(tls: TlsOptions) {
     this.#http = new HttpClient({}, 0, {
       connector: this.#connectorFor(tls),
-      interceptor: interceptors.redirect(REDIRECTS),
+      interceptor: createRedirectInterceptor(REDIRECTS),
     });
   }
 
@@ -55,7 +56,7 @@ export class GatewayHttp {
 
   #connectorFor(tls: TlsOptions): buildConnector.connector {
     const secureContext = secureContextOf(tls);
-    const connect = buildConnector({
+    const connect = createConnector({
       timeout: CONNECT_TIMEOUT_MS,
       allowH2: false,
       ...(secureContext !== null && { secureContext }),

@@ -37,37 +37,44 @@ function loadsIn(list: string) {
   return { urls, code, isLoaded: (path: string) => code.includes(`\n// node_modules/${path}`) };
 }
 
-test("commands load the diff code only with --diff", async () => {
+async function startCluster() {
   const cli = await CliFixture.start({ size: 1 });
   onTestFinished(() => cli.end());
-  const loadsDiff = async (command: string) => {
-    const list = join(temporaryFolder(), "loaded");
+  const run = async (command: string, env: Record<string, string>) => {
     const args = [...command.split(" "), "-e", cli.endpoints, "--timeout", "60s"];
-    const { code, stderr } = await new CliProcess(args, { env: recordingLoads(list) }).ended;
-    expect(code, stderr).toBe(0);
-    return loadsIn(list).isLoaded("diff/");
+    const { code, stderr } = await new CliProcess(args, { env }).ended;
+    expect(code, `${command}: ${stderr}`).toBe(0);
+    return stderr;
   };
+  const loadsOf = async (command: string) => {
+    const list = join(temporaryFolder(), "loaded");
+    await run(command, recordingLoads(list));
+    return loadsIn(list);
+  };
+  return { run, loadsOf };
+}
+
+test("commands load the diff code only with --diff", async () => {
+  const { loadsOf } = await startCluster();
+  const loadsDiff = async (command: string) => (await loadsOf(command)).isLoaded("diff/");
   expect(await loadsDiff("put key value")).toBe(false);
   for (const command of ["history key", "undo key --to 1 --dry-run"]) {
     expect([await loadsDiff(command), await loadsDiff(`${command} --diff`)]).toEqual([false, true]);
   }
 });
 
-test("simple client commands load none of the server's code", async () => {
-  const cli = await CliFixture.start({ size: 1 });
-  onTestFinished(() => cli.end());
-  for (const command of ["put key value", "get key", "member list"]) {
-    const list = join(temporaryFolder(), "loaded");
-    const args = [...command.split(" "), "-e", cli.endpoints, "--timeout", "60s"];
-    const { code, stderr } = await new CliProcess(args, { env: recordingLoads(list) }).ended;
-    expect(code, stderr).toBe(0);
-    expect(["undici/", "fastify/"].map(loadsIn(list).isLoaded), command).toEqual([true, false]);
+test("client commands that read no backup load none of the server's code", async () => {
+  const { loadsOf } = await startCluster();
+  const simple = ["put app/key value", "get app/key", "member list"];
+  const usingGateway = ["history app/key --diff", "export", `pull app/ ${temporaryFolder()}`];
+  for (const command of [...simple, ...usingGateway]) {
+    const { isLoaded } = await loadsOf(command);
+    expect.soft(["undici/", "fastify/"].map(isLoaded), command).toEqual([true, false]);
   }
 });
 
 test("no command invalidates the compile cache that it shares with a node", async () => {
-  const cli = await CliFixture.start({ size: 1 });
-  onTestFinished(() => cli.end());
+  const { run } = await startCluster();
   const env = { NODE_COMPILE_CACHE: temporaryFolder(), NODE_DEBUG_NATIVE: "COMPILE_CACHE" };
   // These need no session, so they fill the cache under V8's initial flags, as a node does.
   for (const command of ["etcd --help", `inspect ${temporaryFolder()}`]) {
@@ -75,9 +82,7 @@ test("no command invalidates the compile cache that it shares with a node", asyn
   }
   const simple = ["put key value", "get key", "increment count", "del count"];
   for (const command of [...simple, "history key", "export", "undo key --to 1 --dry-run"]) {
-    const args = [...command.split(" "), "-e", cli.endpoints, "--timeout", "60s"];
-    const { code, stderr } = await new CliProcess(args, { env }).ended;
-    expect(code, command).toBe(0);
+    const stderr = await run(command, env);
     expect(stderr).toContain("was accepted");
     expect(stderr.match(/.*was rejected.*/g), command).toBeNull();
   }
