@@ -1,4 +1,5 @@
 /** Lets a command that sends a single request exit sooner. */
+import { OPTIMIZES_ONLY_CRC } from "../lib/wasm-flag.ts";
 
 /**
  * Keeps V8 from optimizing undici's HTTP parser, because the exit would wait for that compiler.
@@ -7,6 +8,5 @@
  * module's compile cache and replaces it, which also slows the next start of a node.
  */
 export function prepareQuickExit(): void {
-  // v8-flags.ts sets the same flag for a node, but importing it would load the whole server.
-  process.getBuiltinModule("node:v8").setFlagsFromString("--wasm-tier-up-filter=0");
+  process.getBuiltinModule("node:v8").setFlagsFromString(OPTIMIZES_ONLY_CRC);
 }

@@ -15,6 +15,7 @@
  */
 import { constants, type PerformanceNodeEntry, PerformanceObserver } from "node:perf_hooks";
 import { getHeapStatistics, type HeapInfo, setFlagsFromString } from "node:v8";
+import { OPTIMIZES_ONLY_CRC } from "../../lib/wasm-flag.ts";
 
 /**
  * How much the heap may grow before the next full collection. With V8's default, a node with 1 GB
@@ -42,12 +43,6 @@ const SHRINKS_LATE = "--memory-reducer-delay-ms=60000";
  * Buffer is such a call, and allocates memory to flatten the string.
  */
 const NO_FAST_API_CALLS = "--no-turbo-fast-api-calls";
-/**
- * Optimizing undici's HTTP parser, which is WebAssembly, costs more time and memory than it saves.
- * With this flag, V8 optimizes only function 0 of a module. That is the loop of crc32c-reducer.ts,
- * which would otherwise take almost twice the time.
- */
-const OPTIMIZES_ONLY_CRC = "--wasm-tier-up-filter=0";
 
 interface Collection extends PerformanceNodeEntry {
   readonly detail: { readonly kind: number };
