@@ -42,8 +42,8 @@ export const clients: readonly Mutation[] = [
     edits: [
       {
         file: writes,
-        from: "(!this.#isAppended && this.#withdraw());",
-        to: "(!this.#isAppended && (this.#withdraw() || true));",
+        from: "return !this.#isAppended && this.#withdraw();",
+        to: "return !this.#isAppended && (this.#withdraw() || true);",
       },
     ],
     tests: ["test/service"],
@@ -66,8 +66,8 @@ export const clients: readonly Mutation[] = [
     edits: [
       {
         file: writes,
-        from: "return this.#request.isWaiting ||",
-        to: "return this.#request.isWaiting || this.#isAppended ||",
+        from: "if (this.#request.isWaiting ||",
+        to: "if (this.#request.isWaiting || this.#isAppended ||",
       },
     ],
     tests: ["test/service"],
@@ -123,8 +123,8 @@ export const clients: readonly Mutation[] = [
     edits: [
       {
         file: forward,
-        from: "must(replies[at],",
-        to: "must(replies[at * 0],",
+        from: "taken[at]?.done(reply)",
+        to: "taken[at]?.done(replies[0])",
       },
     ],
     tests: ["test/service"],

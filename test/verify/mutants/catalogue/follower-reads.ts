@@ -141,8 +141,8 @@ export const followerReads: readonly Mutation[] = [
     edits: [
       {
         file: calls,
-        from: "      taken.forEach(",
-        to: "for (const { done } of this.#takeBatch()) done(replies[0]); taken.forEach(",
+        from: "      replies.forEach(",
+        to: "for (const { done } of this.#takeBatch()) done(replies[0]); replies.forEach(",
       },
     ],
     tests: ["test/service/cluster/leader-calls.test.ts"],

@@ -131,9 +131,9 @@ export const userRights: readonly Mutation[] = [
     breaks: "A lagging node renews leases with outdated permissions.",
     edits: [
       {
-        file: "src/service/kv-service.ts",
-        from: "await this.#readBarrier.waitLinearizable(call);\n    this.permissions",
-        to: "await this.#readBarrier.checkForwarding(call);\n    this.permissions",
+        file: "src/service/renew-lease.ts",
+        from: "caughtUp: readBarrier.waitLinearizable(call),",
+        to: "caughtUp: readBarrier.checkForwarding(call),",
       },
     ],
     tests: taken,
