@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { call, keyUrl, put } from "../support/client.ts";
 import { temporaryDirectory } from "../support/cluster.ts";
-import { PROGRAM } from "../support/node-process.ts";
+import { cleanEnv, PROGRAM } from "../support/node-process.ts";
 import { freePorts } from "../support/ports.ts";
 import { until } from "../support/until.ts";
 
@@ -44,6 +44,7 @@ async function startSingleNode(
   const program = [process.execPath, PROGRAM, "serve", ...args];
   const child = spawn("sh", ["-c", OUTPUTS[output], "sh", ...program], {
     cwd: folder,
+    env: cleanEnv(),
     stdio: "ignore",
   });
   started.push(child);
@@ -119,7 +120,7 @@ test("a second signal forces an exit while the disk hangs", async () => {
   const flags = ["--client-listen", `127.0.0.1:${client}`, "--peer-listen", `127.0.0.1:${peer}`];
   const args = ["--require", preload, PROGRAM, "serve", "--data-dir", join(folder, "hung")];
   const child = spawn(process.execPath, [...args, ...flags], {
-    env: { ...process.env, UV_THREADPOOL_SIZE: "1" },
+    env: { ...cleanEnv(), UV_THREADPOOL_SIZE: "1" },
   });
   started.push(child);
   const exited = once(child, "exit");
