@@ -466,6 +466,10 @@ test("when a node with a new recipient takes over, that key alone restores", asy
   cluster.ranks.set("n2", 1e6);
   const { parts } = await cluster.listing();
   const last = await cluster.write();
+  // A follower applies the write after the response. Until then, it has nothing to archive.
+  await until("both nodes have applied the write", () =>
+    cluster.lab.nodes.every(({ store }) => store.revision === last),
+  );
   await cluster.archivers.get("n1").flush(Promise.resolve(), 100);
   expect((await cluster.listing()).parts).toEqual(parts);
   cluster.ranks.set("n2", 0);

@@ -156,7 +156,7 @@ export const archive: readonly Mutation[] = [
         to: "",
       },
     ],
-    tests: ["test/backup/archiver.slow.test.ts"],
+    tests: ["test/backup/archive-steps.test.ts", "test/backup/archiver.slow.test.ts"],
   },
   {
     id: "A4-divergence-is-ignored",
