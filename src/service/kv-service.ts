@@ -257,7 +257,9 @@ export class KvService {
     const lead = () => {
       // The log of a new cluster has only the entry that begins its first term.
       const isNew = node.status().lastIndex <= foundedAt + 1;
-      if (isNew && leaders.leader === leaders.self) this.#formatUpgrade.begin();
+      if (!isNew || leaders.leader !== leaders.self) return;
+      const format = this.#formatUpgrade.begin();
+      this.#quota.begin(this.consistencyCheck.capacity, format);
     };
     lead();
     jobs.onStop(leaders.listen(lead));

@@ -32,11 +32,13 @@ export class FormatUpgrade {
   /**
    * Called by the first leader of a new or restored cluster. Raises the format immediately, because
    * clients may need it. Members are assumed to run this version unless known to be older.
+   * Returns the format that applies to the next command in the log.
    */
-  begin(): void {
+  begin(): number {
     const { store, formatOf, clusterIds } = this.#deps;
     // Keep the id of a restored cluster, which clients may have seen already.
-    this.#raiseFormat((id) => formatOf(id) ?? FORMAT, store.commands > 0 ? undefined : clusterIds);
+    const newIds = store.commands > 0 ? undefined : clusterIds;
+    return this.#raiseFormat((id) => formatOf(id) ?? FORMAT, newIds);
   }
 
   /** Called by the leader in each round of the divergence check, with all members' responses. */
@@ -48,17 +50,18 @@ export class FormatUpgrade {
     this.#raiseFormat((id) => (hasResponded(id) ? (this.#deps.formatOf(id) ?? 1) : 1));
   }
 
-  #raiseFormat(formatOf: (id: NodeId) => number, clusterIds?: ClusterIds): void {
+  #raiseFormat(formatOf: (id: NodeId) => number, clusterIds?: ClusterIds): number {
     const { node, store, wallClock } = this.#deps;
-    if (store.format >= FORMAT) return;
+    if (store.format >= FORMAT) return store.format;
     const formats = membersOf(node.currentMembers().configuration).map(formatOf);
     const format = Math.min(FORMAT, ...formats);
     const hasIds = clusterIds !== undefined && format >= FORMAT_3;
-    if (format <= store.format) return;
+    if (format <= store.format) return store.format;
     const command = encodeCommand({ type: "format", format, ...(hasIds && { clusterIds }) });
     // Logs the wall clock together with the format, so that the current revision gets a time too.
     const beginsTimes = store.format < FORMAT_4 && format >= FORMAT_4;
     const time = wallClock !== undefined && beginsTimes ? [timeCommand(wallClock())] : [];
     node.submit([command, ...time], () => {});
+    return format;
   }
 }

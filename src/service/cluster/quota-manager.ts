@@ -24,7 +24,7 @@ import { smallQuotaMessage } from "./settings-messages.ts";
 
 export interface QuotaManagerDeps {
   readonly node: Pick<RaftNode<unknown>, "submit" | "status" | "transfer">;
-  readonly store: LoweredStore & Pick<KvStore, "usedBytes">;
+  readonly store: LoweredStore & Pick<KvStore, "usedBytes" | "commands">;
   readonly clock: Clock;
   /** Whether only clients may compact the history. The leader's setting applies. */
   readonly keepsHistory: boolean;
@@ -65,6 +65,26 @@ export class QuotaManager {
 
   constructor(deps: QuotaManagerDeps) {
     this.#deps = deps;
+  }
+
+  /**
+   * Called by the first leader of a cluster, after it has proposed `format`. The leader's own
+   * capacity is the quota until the first round. Otherwise the earliest writes would have no limit,
+   * and `#coverExistingData` would take them for the data of an upgraded cluster.
+   */
+  begin({ bytes }: Quota, format: number): void {
+    const { store, keepsHistory, countsLikeEtcd = false } = this.#deps;
+    // A restored cluster may hold more data and history than this capacity allows.
+    if (store.commands > 0) return;
+    if (mayIncludeFirstRelease({ format, quota: store.quota })) return;
+    const quota: Quota = {
+      bytes,
+      // Only a round shows whether a quorum has enough disk space.
+      isDiskLow: false,
+      ...(keepsHistory && { keepsHistory }),
+      ...(countsLikeEtcd && format >= FORMAT_4 && { countsLikeEtcd }),
+    };
+    if (!isSameQuota(quota, store.quota)) this.#submit({ type: "quota", ...quota });
   }
 
   /** Called by the leader in each round, with the responses of all members. */

@@ -146,6 +146,13 @@ test("a new cluster starts at the newest command format unless a member is older
   expect([same.store.format, mixed.store.format]).toEqual([FORMAT, 1]);
 });
 
+test("the first leader of a restored cluster leaves the quota to the first round", () => {
+  const fixture = new Fixture();
+  fixture.store.apply(encodeCommand(put("k", "x".repeat(10_000))), 1);
+  fixture.keeper.begin(capacity(5_000), FORMAT);
+  expect(fixture.store.quota).toBe(NO_QUOTA);
+});
+
 test("a new cluster stores its cluster ids only if all members support the format", () => {
   const clusterIds = { founding: "f0", drawn: "d0" };
   const [created, mixed, upgraded] = [new Fixture(1), new Fixture(1), new Fixture(2)];
