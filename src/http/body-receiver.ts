@@ -47,7 +47,7 @@ export function bodyReceiver(defaultLimit: number, onRead: () => void): ReceiveB
         // The listeners would keep the chunks for as long as the request exists.
         const parts = chunks.splice(0);
         if (error !== null || length <= INLINE_WORK_BYTES) return resolve(error ?? joined(parts));
-        resolve(reserveAndYield(scope, wanted).then(() => joined(parts), overloadedError));
+        resolve(prepareToParse(scope, wanted, length).then(() => joined(parts), overloadedError));
       };
       const reserve = () => {
         wanted = workingMemoryBytes(declared > 0 ? declared : Math.min(2 * length, limit));
@@ -85,9 +85,10 @@ export function bodyReceiver(defaultLimit: number, onRead: () => void): ReceiveB
   };
 }
 
-async function reserveAndYield(scope: RequestScope, bytes: number): Promise<void> {
-  await scope.reserve(bytes);
+async function prepareToParse(scope: RequestScope, wanted: number, length: number): Promise<void> {
+  await scope.reserve(wanted);
   await scope.nextSlice("a large request");
+  scope.requireMemoryToParse(length);
 }
 
 function joined(chunks: readonly Buffer[]): Buffer {

@@ -54,11 +54,15 @@ export class Site {
 
   constructor(
     name: string,
-    { memoryBytesMax: bytesMax = 512 * 1024 * 1024, ...limits }: SiteLimits = {},
+    {
+      memoryBytesMax: bytesMax = 512 * 1024 * 1024,
+      isMemoryFree: isFree,
+      ...limits
+    }: SiteLimits = {},
     { isEtcd = false, ...access }: Partial<AccessRules> & { readonly isEtcd?: boolean } = {},
   ) {
     const { stallTimeoutMs } = { ...clientServerLimits, ...limits };
-    this.requests = testLayer({ bytesMax, stallTimeoutMs, onError: this.fatal });
+    this.requests = testLayer({ bytesMax, stallTimeoutMs, isFree, onError: this.fatal });
     const { scheduler } = this.requests;
     this.grpc = new GrpcServer({ methods: new Map(), messageBytesMax: 0, scheduler });
     const server = createClientServer({
@@ -159,6 +163,8 @@ export class Site {
 export interface SiteLimits extends Partial<ClientServerLimits> {
   /** The memory budget for requests. */
   readonly memoryBytesMax?: number;
+  /** Whether the process has this much free memory. */
+  readonly isMemoryFree?: (bytes: number) => boolean;
 }
 
 export interface SiteOptions {

@@ -209,6 +209,7 @@ export class InboundQueue {
       if (!(next instanceof Uint8Array)) return next.decompress(scope, (all) => this.#deliver(all));
       await scope.reserve(workingMemoryBytes(length));
       await scope.nextSlice("a large request");
+      scope.requireMemoryToParse(length);
       this.#deliver(next);
     });
   }

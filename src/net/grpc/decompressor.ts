@@ -48,6 +48,7 @@ export class Decompressor {
         if (isLimited) await this.#waitForRateLimit(client, scope);
         await scope.nextSlice("a compressed request");
       } while (isLimited && this.#decodingMs.waitMs(client, clock.now()) > 0);
+      scope.requireMemoryToParse(bytesMax);
       const startedAt = clock.now();
       try {
         const whole = gunzip(message, bytesMax);

@@ -17,6 +17,11 @@ export function workingMemoryBytes(dataBytes: number): number {
   return dataBytes <= INLINE_WORK_BYTES ? 0 : 3 * dataBytes;
 }
 
+/** What parsing `dataBytes` and encoding their command allocate at once, including garbage. */
+export function parsingMemoryBytes(dataBytes: number): number {
+  return 5 * dataBytes;
+}
+
 /** A list of up to this many items is built and sent at once, and never waits for memory. */
 const INLINE_LIST_ITEMS = 512;
 

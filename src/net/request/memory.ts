@@ -101,7 +101,7 @@ export class MemoryBudget {
     return this.#limits.bytesMax * POOLS[pool];
   }
 
-  /** A result that exceeds the `work` pool needs memory that other consumers are not using. */
+  /** Input or a result that exceeds the `work` pool needs memory that others are not using. */
   canHold(bytes: number, missingBytes = bytes): boolean {
     return bytes <= this.sizeOf("work") || (this.#limits.isFree?.(missingBytes) ?? true);
   }

@@ -11,7 +11,13 @@ import type { Millis } from "../../lib/clock.ts";
 import type { Scheduler } from "../../lib/scheduler.ts";
 import { FairShares } from "../../lib/fair-shares.ts";
 import { ServiceError } from "./errors.ts";
-import { INLINE_WORK_BYTES, TIMEOUT_DEFAULT_MS, UNRESERVED_BYTES_MAX } from "./limits.ts";
+import {
+  INLINE_WORK_BYTES,
+  parsingMemoryBytes,
+  TIMEOUT_DEFAULT_MS,
+  UNRESERVED_BYTES_MAX,
+  workingMemoryBytes,
+} from "./limits.ts";
 import { MemoryBudget, type MemoryLimits, noMemoryError, Reservation } from "./memory.ts";
 import { ResponseStream, type ResponseSink } from "./response-stream.ts";
 
@@ -219,6 +225,16 @@ export class RequestScope {
     if (this.#isClosed) return Promise.reject(cancelled());
     const { memory } = this.layer;
     return memory.reserve(this.#held, bytes, deadline ?? memory.clock.now() + this.timeoutMs);
+  }
+
+  /**
+   * Throws OVERLOADED if input of this size exceeds the budget, and too little memory is free to
+   * parse it. Call it directly before parsing, because other work changes the free memory.
+   */
+  requireMemoryToParse(dataBytes: number): void {
+    const { memory } = this.layer;
+    if (memory.canHold(workingMemoryBytes(dataBytes), parsingMemoryBytes(dataBytes))) return;
+    throw noMemoryError();
   }
 
   /** Releases what was reserved and retained. A stream calls it after each large message. */

@@ -104,6 +104,7 @@ test("CPU time for decompression is rate-limited per client address", async () =
     layer: { scheduler: { clock: { now: () => now, after } } },
     reserve() {},
     nextSlice() {},
+    requireMemoryToParse() {},
   };
   const decompressor = new Decompressor(MIB);
   const send = async (client: string, deadline: number | null = null) => {

@@ -15,7 +15,7 @@ export function testLayer({
   stallTimeoutMs = 5_000,
   scheduler = new Scheduler(nodeClock),
   onError = rethrow,
-  isFree = (): boolean => true,
+  isFree = (_bytes: number): boolean => true,
 } = {}): RequestLayer {
   return new RequestLayer({ scheduler, memory: { bytesMax, stallTimeoutMs, isFree }, onError });
 }
