@@ -16,6 +16,8 @@ const QUOTA_BYTES = 128 * MIB;
  * compacted, however recent it is.
  */
 const HISTORY_BYTES = QUOTA_BYTES / 2 + QUOTA_BYTES / 8;
+/** This is more than a leader sends to a follower that acknowledges nothing. */
+const BEYOND_WINDOW_MIB = 16;
 
 let cluster: Cluster;
 beforeEach(async () => {
@@ -86,6 +88,7 @@ test("events stay complete and ordered when the serving node installs a snapshot
   await until("the watch receives events", () => watch.revision > 10);
   serving.process.signal("SIGSTOP");
   await writers.more(1_000);
+  await outrunStoppedFollower(leader);
   serving.process.signal("SIGCONT");
   await serving.process.waitForLog(/^snapshot \d+ installed/);
   await writers.more(100);
@@ -114,11 +117,32 @@ test("compaction keeps open watches, and refuses new ones at compacted revisions
   }
 });
 
+async function writeBallast(nodes: readonly Member[]): Promise<void> {
+  const body = { value: "x".repeat(MIB - 100) };
+  await callWithRetry(nodes, "/v1/kv/ballast", { method: "PUT", body });
+}
+
+/**
+ * Writes until the leader's log lacks entries that it has never sent to a stopped follower. Small
+ * writes alone may all be on their way to that follower, which then needs no snapshot.
+ */
+async function outrunStoppedFollower(leader: Member): Promise<void> {
+  const logOfLeader = async () => {
+    const { body } = await call(`${leader.url}/v1/status`);
+    return body["log"] as { first: number; last: number };
+  };
+  for (let mib = 0; mib < BEYOND_WINDOW_MIB; mib++) await writeBallast([leader]);
+  const { last: unsent } = await logOfLeader();
+  await until("the leader has dropped the unsent entries", async () => {
+    await writeBallast([leader]);
+    return (await logOfLeader()).first > unsent;
+  });
+}
+
 /** Writes large values until the history is compacted. */
 async function fillHistory(): Promise<void> {
-  const body = { value: "x".repeat(MIB - 100) };
   const isForgotten = async () => {
-    await callWithRetry(cluster.members, "/v1/kv/ballast", { method: "PUT", body });
+    await writeBallast(cluster.members);
     const [status] = await storeStatuses();
     return Number(status?.["compact_revision"]) > 1;
   };
