@@ -60,6 +60,7 @@ interface Attempt {
 /** A call carries this many renewals at most, so that the longest names fit into its reply. */
 const LOCKS_PER_CALL = 128;
 const LEASES_PER_CALL = 1_024;
+const LOCK_ATTEMPTS = 2;
 
 export class RenewalRelay {
   readonly #deps: RenewalRelayDeps;
@@ -140,14 +141,27 @@ export class RenewalRelay {
       client,
       mayForward: false,
     };
-    if (target.type === "lock") {
+    if (target.type === "lock") return this.#renewLock(target, call);
+    const lease = await service.renew(uint64Of(BigInt(target.id)), call);
+    return lease && { type: "lease", ...lease };
+  }
+
+  /**
+   * The member's own copy of the renewal gives the lock a new lease. If that copy is applied
+   * between the lookup and the renewal, a second attempt finds the new lease.
+   */
+  async #renewLock(
+    target: Extract<RenewalTarget, { readonly type: "lock" }>,
+    call: Call,
+  ): Promise<Renewed | null> {
+    const { service } = this.#deps;
+    for (let attempt = 0; attempt < LOCK_ATTEMPTS; attempt++) {
       const held = await service.locks.findRenewable(target, call);
       if (held === null) return null;
       const lease = await service.renew(held.lease, call);
-      return lease?.ttlMs === target.ttlMs ? { type: "lock", ...held } : null;
+      if (lease?.ttlMs === target.ttlMs) return { type: "lock", ...held };
     }
-    const lease = await service.renew(uint64Of(BigInt(target.id)), call);
-    return lease && { type: "lease", ...lease };
+    return null;
   }
 
   #requestOf(target: RenewalTarget, call: Call): RelayedRenewal {

@@ -1,5 +1,5 @@
 /** Renewals beside writes that wait, beside a busy leader, and at a member that is behind. */
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import { prefixEnd } from "../../src/core/kv/mvcc/key.ts";
 import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import { ServiceError } from "../../src/net/request/errors.ts";
@@ -107,6 +107,25 @@ describe("at a member that is behind", () => {
     await follower.service.write(putOf("later", "2"), within());
     const { lease } = leader.store.get(held.key);
     expect(leader.store.leases.get(lease).ttlMs).toBe(2 * TTL_MS);
+  });
+
+  test.for([
+    { change: "renewed with the same TTL", ttlMs: TTL_MS, isConfirmed: true },
+    { change: "renewed with another TTL", ttlMs: 2 * TTL_MS, isConfirmed: false },
+    { change: "released", ttlMs: null, isConfirmed: false },
+  ])("the leader judges a lock again that is $change during its renewal", async (row) => {
+    const { leader, held, holding } = await start();
+    const { service } = leader;
+    const renew = service.renew.bind(service);
+    // Each change ends the lease that the leader has just looked up.
+    vi.spyOn(service, "renew").mockImplementationOnce(async (id, call) => {
+      if (row.ttlMs === null) await service.locks.release(holding, within());
+      else await service.locks.renew(holding, row.ttlMs, within());
+      return renew(id, call);
+    });
+    const target = { type: "lock", ...holding, ttlMs: TTL_MS };
+    const [reply] = await service.renewalRelay.accept([{ author: null, client: "c", target }]);
+    expect(reply).toEqual(row.isConfirmed ? expect.objectContaining(held) : null);
   });
 
   test("the leader changes no TTL, and a failure after its call is unknown", async () => {
