@@ -264,6 +264,7 @@ export class Core {
     );
     if (term > this.term) {
       this.steppedDown.clear();
+      this.commitTimer.onElection();
       this.verified = asIndex(0);
       this.acknowledged = asIndex(0);
       this.readIndex = asIndex(0);
