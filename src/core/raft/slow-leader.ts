@@ -14,7 +14,7 @@ import type { MessageOf } from "./message.ts";
 import { isQuorum } from "./quorum.ts";
 import type { Leader, Transfer } from "./role.ts";
 import type { Handover, Series } from "./slow-leader-state.ts";
-import { mostUpToDate, resign, startTransfer } from "./transfer.ts";
+import { hasWholeLog, mostUpToDate, resign, startTransfer } from "./transfer.ts";
 import type { NodeId } from "./types.ts";
 
 /**
@@ -74,8 +74,9 @@ export function resignFromSlowLink(core: Core, leader: Leader, stalledMs: number
 }
 
 /**
- * The leader resigns when the target has the whole log. No write is then lost, and the target is
- * sure to win the election. Returns false if the target cannot take over.
+ * The leader resigns when its backlog is committed and the target has the whole log. No write is
+ * then lost, and the target is sure to win the election. Returns false if the target cannot take
+ * over.
  */
 function startHandover(core: Core, leader: Leader, { target, series }: Handover): boolean {
   if (typeof startTransfer(core, target) === "string") return false;
@@ -88,14 +89,16 @@ function startHandover(core: Core, leader: Leader, { target, series }: Handover)
 
 /**
  * If the backlog takes too long, the leader resigns anyway. Its successor replaces the entries that
- * it lacks, and none of those is committed. A return to a predecessor is given up for good instead,
- * because another slow member could win the election.
+ * it lacks, and none of those is committed. A return to a predecessor that lacks entries is given
+ * up for good instead, because another slow member could win the election.
  */
 function endOverdueHandover(core: Core, leader: Leader, transfer: Transfer): void {
   if (transfer.resignation === undefined || core.now < transfer.until) return;
   const { series } = transfer.resignation;
   leader.transfer = null;
-  const successor = successorOutside(core, leader, series.members);
+  const successor = hasWholeLog(core, leader, transfer.target)
+    ? transfer.target
+    : successorOutside(core, leader, series.members);
   if (successor !== null) return resign(core, leader, { series, target: successor });
   core.resignation &&= { ...core.resignation, backlogBytes: 0 };
 }

@@ -53,13 +53,21 @@ export function onTransferTick(core: Core, leader: Leader): void {
 export function advanceTransfer(core: Core, leader: Leader): void {
   const { transfer } = leader;
   if (transfer === null || core.now < transfer.askAt) return;
-  const progress = leader.progress.get(transfer.target);
-  if (progress === undefined || progress.ackedIndex < core.log.lastIndex) return;
   const { resignation, target } = transfer;
-  if (resignation !== undefined)
+  if (!hasWholeLog(core, leader, target)) return;
+  if (resignation !== undefined) {
+    // In the next term, followers discard the entries that are still on their way to them. The
+    // successor would have to send those entries again, ahead of all renewals.
+    if (core.log.committed < resignation.backlogEnd) return;
     return resign(core, leader, { series: resignation.series, target });
+  }
   transfer.askAt = (core.now + core.options.heartbeatMs) as Millis;
   core.send(target, { type: "timeoutNow" });
+}
+
+export function hasWholeLog(core: Core, leader: Leader, id: NodeId): boolean {
+  const progress = leader.progress.get(id);
+  return progress !== undefined && progress.ackedIndex >= core.log.lastIndex;
 }
 
 /** Stops leading at once, and asks a voter to campaign: by default, that with the longest log. */

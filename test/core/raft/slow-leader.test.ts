@@ -26,13 +26,14 @@ const FOLLOWERS = ["n2", "n3"];
 const OVERLOAD = { backlogs: FOLLOWERS, late: ["n1"], bytes: STEP_BYTES };
 const QUIET = {};
 
-/** A leader of three voters, whose followers always respond to heartbeats. */
+/** A leader whose followers always respond to heartbeats. */
 class SlowLeader extends TestLeader {
   readonly link: { backlogs: readonly string[]; isOld: boolean };
   readonly sent = [];
 
-  constructor(link = { backlogs: [], isOld: false }) {
-    super("n1,n2,n3", {
+  constructor(followers = FOLLOWERS) {
+    const link = { backlogs: [], isOld: false };
+    super(["n1", ...followers].join(), {
       probeBacklog: (id) => ({ bytes: 0, ms: link.backlogs.includes(id) ? 1_000 : 0 }),
       hasWriteQueue: () => !link.isOld,
       tickMs: STEP_MS,
@@ -55,11 +56,12 @@ class SlowLeader extends TestLeader {
 
   /** Returns the leader's resignation and its successor, or null if it still leads after `ms`. */
   run(ms: number, conditions: Conditions) {
-    const { backlogs = [], late = [], bytes = 0, acknowledging = FOLLOWERS } = conditions;
+    const followers = this.core.otherVoters;
+    const { backlogs = [], late = [], bytes = 0, acknowledging = followers } = conditions;
     this.link.backlogs = backlogs;
     this.sent.length = 0;
     for (let passedMs = 0; passedMs < ms; passedMs += STEP_MS) {
-      for (const id of FOLLOWERS) this.receive(id, { type: "heartbeatResponse", readSeq: 0 });
+      for (const id of followers) this.receive(id, { type: "heartbeatResponse", readSeq: 0 });
       const matchIndex = this.core.log.lastIndex;
       for (const id of acknowledging) this.receive(id, { type: "appended", matchIndex });
       if (bytes > 0) this.raft.propose([new Uint8Array(bytes)], this.now);
@@ -73,9 +75,9 @@ class SlowLeader extends TestLeader {
     return null;
   }
 
-  /** Makes n2 the member that has just resigned. */
-  follows({ failures = 0, backlogBytes = TRIAL_BYTES }): this {
-    this.core.resignation = { members: ["n2"], failures, backlogBytes, term: 0, at: this.now };
+  /** Makes `tried` the members that have just resigned. */
+  follows({ failures = 0, backlogBytes = TRIAL_BYTES, tried = ["n2"] }): this {
+    this.core.resignation = { members: tried, failures, backlogBytes, term: 0, at: this.now };
     return this;
   }
 }
@@ -180,6 +182,29 @@ describe("a handover", () => {
     const leader = handingOver();
     expect(leader.run(1_500, { acknowledging: [] })).toBeNull();
     expect(leader.run(500, { acknowledging: [] })).not.toBeNull();
+  });
+});
+
+describe("a handover among five voters", () => {
+  const followers = ["n2", "n3", "n4", "n5"];
+  const overload = { ...OVERLOAD, backlogs: followers };
+  const onlySuccessor = { ...overload, acknowledging: ["n2"] };
+
+  test("waits for the commit of the backlog, which the successor would have to send again", () => {
+    const leader = new SlowLeader(followers);
+    leader.run(LASTING_MS - 200, overload);
+    expect(leader.run(1_000, onlySuccessor)).toBeNull();
+    expect(leader.run(2 * STEP_MS, { acknowledging: ["n2", "n3"] })).not.toBeNull();
+    expect(leader.core.log.committed).toBe(leader.core.log.lastIndex);
+  });
+
+  test.each([
+    { to: "an untried member", tried: [], waitsMs: 2_000 },
+    { to: "a faster predecessor", tried: ["n3", "n2"], waitsMs: 5_000 },
+  ])("to $to that has caught up does not wait long for that commit", ({ tried, waitsMs }) => {
+    const leader = new SlowLeader(followers).follows({ backlogBytes: 9 * TRIAL_BYTES, tried });
+    leader.run(LASTING_MS - 200, overload);
+    expect(leader.run(waitsMs + 500, onlySuccessor)).toMatchObject({ successor: "n2" });
   });
 });
 

@@ -14,7 +14,7 @@ export class TestLeader {
   readonly raft: Raft;
   now = 0;
 
-  /** `nodes` lists all voters, such as `n1,n2`. n2 elects n1, and all acknowledge its no-op. */
+  /** `nodes` lists all voters, such as `n1,n2`. They elect n1, and acknowledge its no-op. */
   constructor(nodes: string, more = {}) {
     const voters = parseNodes(nodes);
     const options = {
@@ -28,9 +28,11 @@ export class TestLeader {
     };
     this.raft = new Raft(options, emptySavedState, 0 as Millis);
     while (this.raft.core.role.kind === "follower") this.tick();
-    this.receive("n2", { type: "preVoteResponse", round: this.raft.core.round, granted: true });
-    this.receive("n2", { type: "voteResponse", granted: true });
-    for (const id of voters.slice(1)) this.receive(id, { type: "appended", matchIndex: 1 });
+    const { round } = this.raft.core;
+    const others = voters.slice(1);
+    for (const id of others) this.receive(id, { type: "preVoteResponse", round, granted: true });
+    for (const id of others) this.receive(id, { type: "voteResponse", granted: true });
+    for (const id of others) this.receive(id, { type: "appended", matchIndex: 1 });
     this.tick();
   }
 

@@ -83,8 +83,8 @@ export const leadership: readonly Mutation[] = [
     edits: [
       {
         file: transfer,
-        from: "progress === undefined || progress.ackedIndex < core.log.lastIndex",
-        to: "progress === undefined",
+        from: "progress !== undefined && progress.ackedIndex >= core.log.lastIndex",
+        to: "progress !== undefined",
       },
     ],
   },
