@@ -130,11 +130,12 @@ export class WriteQueue {
   /**
    * The entries of an earlier leader may never arrive. After an overload, the new leader first gets
    * the renewals that the handover has delayed, so that they do not wait for a second large write.
+   * The pause must be longer than the interval at which renewal-relay.ts repeats a renewal.
    */
   #onLeaderChange(): void {
     const { clock, timeouts } = this.#deps;
     const now = clock.now();
-    if (now - this.#lateAt < timeouts.silenceMs) this.#pausedUntil = now + this.#targetMs;
+    if (now - this.#lateAt < timeouts.silenceMs) this.#pausedUntil = now + timeouts.peerMs;
     this.#sent.clear();
     this.#sentBytes = 0;
     this.#admitSoon();

@@ -134,9 +134,10 @@ test("after an overload, writes let renewals reach a new leader first", () => {
   queue.withdraw(add("late", 10));
   add("next", 10);
   leaders.update({ term: 2, role: "follower", leader: "n3" });
-  runFor(400);
+  // A follower that is behind repeats a refused renewal at the leader after 500 ms.
+  runFor(700);
   expect(seen.sent).toEqual(["lost"]);
-  runFor(200);
+  runFor(400);
   expect(seen.sent).toEqual(["lost", "next"]);
 });
 
