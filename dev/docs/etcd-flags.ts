@@ -31,7 +31,8 @@ export function mappedEtcdFlags(): string {
       const setting = settingOf(flag);
       return [code(`--${name}`), setting === null ? "" : code(`--${setting}`), prose(flag.note)];
     });
-  const same = `These flags are settings of the same name: ${listOf(flags.filter(isSame))}.`;
+  const lead = "Each of these etcd flags sets the Quorate setting that has the same name";
+  const same = `${lead}: ${listOf(flags.filter(isSame))}.`;
   return `${same}\n\n${table(["etcd flag", "Setting", "Notes"], rows)}`;
 }
 
