@@ -1,6 +1,7 @@
 /**
  * Estimates which entries have crossed the network. Acknowledgements also wait for the disks, so
- * the leader asks the transport. The estimate only paces writes, and never commits an entry.
+ * the leader asks the transport. The estimate only paces writes and handovers, and never commits an
+ * entry.
  */
 import type { Core } from "./core.ts";
 import type { Progress } from "./progress.ts";

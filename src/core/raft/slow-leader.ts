@@ -74,9 +74,9 @@ export function resignFromSlowLink(core: Core, leader: Leader, stalledMs: number
 }
 
 /**
- * The leader resigns when its backlog is committed and the target has the whole log. No write is
- * then lost, and the target is sure to win the election. Returns false if the target cannot take
- * over.
+ * The leader resigns when a quorum has received its backlog, and the target has the whole log. No
+ * write is then lost, and the target is sure to win the election. Returns false if the target
+ * cannot take over.
  */
 function startHandover(core: Core, leader: Leader, { target, series }: Handover): boolean {
   if (typeof startTransfer(core, target) === "string") return false;

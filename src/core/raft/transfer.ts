@@ -3,6 +3,7 @@
  * election timeout (§3.10 of the thesis).
  */
 import type { Core } from "./core.ts";
+import { deliveredIndex } from "./delivery.ts";
 import type { Leader } from "./role.ts";
 import type { Handover } from "./slow-leader-state.ts";
 import type { Millis } from "../../lib/clock.ts";
@@ -58,7 +59,7 @@ export function advanceTransfer(core: Core, leader: Leader): void {
   if (resignation !== undefined) {
     // In the next term, followers discard the entries that are still on their way to them. The
     // successor would have to send those entries again, ahead of all renewals.
-    if (core.log.committed < resignation.backlogEnd) return;
+    if (deliveredIndex(core) < resignation.backlogEnd) return;
     return resign(core, leader, { series: resignation.series, target });
   }
   transfer.askAt = (core.now + core.options.heartbeatMs) as Millis;

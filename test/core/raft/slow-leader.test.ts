@@ -25,6 +25,7 @@ interface Conditions {
 const FOLLOWERS = ["n2", "n3"];
 const OVERLOAD = { backlogs: FOLLOWERS, late: ["n1"], bytes: STEP_BYTES };
 const QUIET = {};
+const BACKLOG = { bytes: 1_000_000, ms: 1_000 };
 
 /** A leader whose followers always respond to heartbeats. */
 class SlowLeader extends TestLeader {
@@ -34,7 +35,7 @@ class SlowLeader extends TestLeader {
   constructor(followers = FOLLOWERS) {
     const link = { backlogs: [], isOld: false };
     super(["n1", ...followers].join(), {
-      probeBacklog: (id) => ({ bytes: 0, ms: link.backlogs.includes(id) ? 1_000 : 0 }),
+      probeBacklog: (id) => (link.backlogs.includes(id) ? BACKLOG : { bytes: 0, ms: 0 }),
       hasWriteQueue: () => !link.isOld,
       tickMs: STEP_MS,
       logBytesMax: 2 ** 30,
@@ -190,18 +191,19 @@ describe("a handover among five voters", () => {
   const overload = { ...OVERLOAD, backlogs: followers };
   const onlySuccessor = { ...overload, acknowledging: ["n2"] };
 
-  test("waits for the commit of the backlog, which the successor would have to send again", () => {
+  test("waits until a quorum has received the backlog, but not for its acknowledgements", () => {
     const leader = new SlowLeader(followers);
     leader.run(LASTING_MS - 200, overload);
-    expect(leader.run(1_000, onlySuccessor)).toBeNull();
-    expect(leader.run(2 * STEP_MS, { acknowledging: ["n2", "n3"] })).not.toBeNull();
-    expect(leader.core.log.committed).toBe(leader.core.log.lastIndex);
+    expect(leader.run(400, onlySuccessor)).toBeNull();
+    expect(leader.core.role.transfer).toMatchObject({ target: "n2" });
+    const arrived = { backlogs: ["n4", "n5"], acknowledging: ["n2"] };
+    expect(leader.run(2 * STEP_MS, arrived)).not.toBeNull();
   });
 
   test.each([
     { to: "an untried member", tried: [], waitsMs: 2_000 },
     { to: "a faster predecessor", tried: ["n3", "n2"], waitsMs: 5_000 },
-  ])("to $to that has caught up does not wait long for that commit", ({ tried, waitsMs }) => {
+  ])("to $to that has caught up does not wait long for the others", ({ tried, waitsMs }) => {
     const leader = new SlowLeader(followers).follows({ backlogBytes: 9 * TRIAL_BYTES, tried });
     leader.run(LASTING_MS - 200, overload);
     expect(leader.run(waitsMs + 500, onlySuccessor)).toMatchObject({ successor: "n2" });
