@@ -41,7 +41,7 @@ export function ignoredEtcdFlags(): string {
   const flags = flagsThatAre("accepted");
   const obsolete = flags.filter(([name]) => isObsolete(name));
   const others = flags.filter(([name]) => !isObsolete(name));
-  return `${listOf(others)}.\n\nThese are obsolete in etcd too: ${listOf(obsolete)}.`;
+  return `${listOf(others)}.\n\nThese flags are obsolete in etcd too: ${listOf(obsolete)}.`;
 }
 
 export function refusedEtcdFlags(): string {

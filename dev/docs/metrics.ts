@@ -16,7 +16,7 @@ export async function metrics(): Promise<string> {
   });
   const rows = own.map(({ name, help, type }) => [code(name), type, prose(help)]);
   const names = others.map(({ name }) => code(name)).join(", ");
-  const text = `These have the usual names of etcd, gRPC and Prometheus's libraries: ${names}.`;
+  const text = `These metrics are named as in etcd, gRPC and Prometheus's libraries: ${names}.`;
   return `${table(["Metric", "Type", "Description"], rows)}\n\n${text}`;
 }
 
