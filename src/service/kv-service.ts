@@ -5,7 +5,6 @@ import type { AccessRefusal } from "../core/kv/auth/users.ts";
 import type { PlainCommand, Quota } from "../core/kv/commands/command.ts";
 import type { ClusterIds } from "../core/kv/format.ts";
 import type { Lease } from "../core/kv/leases.ts";
-import { type SuccessResult, resultBytes } from "../core/kv/commands/result.ts";
 import type { KvResult, KvStore } from "../core/kv/store.ts";
 import type { LeaseId } from "../core/kv/mvcc/version.ts";
 import type { RaftNode } from "../core/driver/node.ts";
@@ -15,7 +14,7 @@ import type { PeerCalls } from "../net/peer/wire/peer-calls.ts";
 import { type Watch, WatchHub, type WatchOptions, type WatchRefusal } from "../core/watch/hub.ts";
 import { Authenticator, type SignedTokens } from "./auth/credentials.ts";
 import { Permissions } from "./auth/permissions.ts";
-import { Propagation, SHORT_PROPAGATION_MS } from "./auth/propagation.ts";
+import { Propagation } from "./auth/propagation.ts";
 import { UserAdmin } from "./auth/users.ts";
 import type { AuditLog } from "./audit.ts";
 import { Alarms } from "./alarms.ts";
@@ -42,8 +41,8 @@ import { MemberSettings, type MemberSettingsDeps } from "./cluster/member-settin
 import { FormatUpgrade } from "./cluster/format-upgrade.ts";
 import { type MemberCapacity, QuotaManager } from "./cluster/quota-manager.ts";
 import { logClockStep } from "./cluster/wall-clock.ts";
-import { Reads, type WithExpiry } from "./reads.ts";
-import { behindError, noMemoryForResult, refusalError, watchRefused } from "./refusals.ts";
+import { Reads } from "./reads.ts";
+import { behindError, watchRefused } from "./refusals.ts";
 import type { StoreTotals } from "./cluster/self-report.ts";
 import { type Check, serviceChecks } from "./health.ts";
 import { History } from "./history.ts";
@@ -52,6 +51,7 @@ import { RequestRateLimit } from "./request-rate-limit.ts";
 import { Space } from "./space.ts";
 import { Top } from "./top.ts";
 import { Traffic } from "./cluster/traffic.ts";
+import { writeCommand, type WriteCommandDeps, type WriteResult } from "./write-command.ts";
 import { WriteLane, type WriteLaneDeps } from "./write-lane.ts";
 import { Writer, type WriterDeps } from "./writes.ts";
 import type { Txn } from "../core/kv/commands/operation.ts";
@@ -59,9 +59,6 @@ import { isReadOnly } from "../core/kv/commands/txn.ts";
 import type { Jobs } from "../lib/jobs.nodejs.ts";
 import { Scheduler } from "../lib/scheduler.ts";
 import { type Timeouts, timeoutsFor } from "../lib/timeouts.ts";
-import { workingMemoryBytes } from "../net/request/limits.ts";
-import { reserveBeyondEstimate } from "../net/request/slices.ts";
-import { returnedBytes } from "./estimates.ts";
 
 export type ServedNode = BackupDeps["node"] &
   ReadBarrierDeps["node"] &
@@ -160,11 +157,10 @@ export class KvService {
   readonly audit: AuditLog | null;
   readonly #deps: KvServiceDeps;
   readonly #readBarrier: ReadBarrier;
-  readonly #writer: Writer;
+  readonly #writing: WriteCommandDeps;
   readonly #quota: QuotaManager;
   readonly #formatUpgrade: FormatUpgrade;
   readonly #renewing: RenewLeaseDeps;
-  readonly #propagation: Propagation;
   #isCaughtUp = false;
   readonly #caughtUpCallbacks: (() => void)[] = [];
 
@@ -200,7 +196,6 @@ export class KvService {
       load: this.load,
       valueBytesMax: limits.valueBytesMax,
     });
-    this.#writer = writer;
     const shared = { ...deps, readBarrier, permissions, writer, scheduler, sessionMs };
     this.reads = new Reads(shared);
     this.history = new History({ ...deps, reads: this.reads });
@@ -214,7 +209,8 @@ export class KvService {
     this.top = new Top(shared);
     this.space = new Space(shared);
     this.authenticator = new Authenticator(shared);
-    const propagation = (this.#propagation = new Propagation({ ...deps, guard }));
+    const propagation = new Propagation({ ...deps, guard });
+    this.#writing = { ...shared, propagation, reads: this.reads };
     this.users = new UserAdmin({ ...shared, authenticator: this.authenticator, propagation });
     this.alarms = new Alarms({ ...shared, propagation, write: writer.write.bind(writer) });
     const term = () => node.status().term;
@@ -289,31 +285,12 @@ export class KvService {
    * Resolves when the command is applied. Commands with the same idempotency key are applied once.
    * Rejects with a ServiceError also if the store refused the command.
    */
-  async write(command: PlainCommand, call: Call): Promise<WithExpiry<SuccessResult>> {
-    // Apply cannot require an author, because automatic compactions have none. So this node
-    // authorizes the request itself, after catching up with the auth state.
-    if (command.type === "compact") await this.#readBarrier.waitLinearizable(call);
-    else if (!call.mayForward) await this.#readBarrier.checkForwarding(call);
-    const { idempotencyKey: key, deadline } = call;
-    const whole = key === null ? command : ({ type: "once", key, command } as const);
-    const reserved = call.scope?.reserve(
-      workingMemoryBytes(returnedBytes(this.#deps.store, command)),
-      deadline,
-    );
-    if (reserved) await reserved;
-    const result = await this.#writer.propose(whole, call, deadline);
-    if (!result.ok) throw refusalError(result);
-    // Otherwise a follower could still serve a watch from a compacted revision.
-    if (command.type === "compact")
-      await this.#propagation.complete(deadline, SHORT_PROPAGATION_MS);
-    if (result.txn !== undefined)
-      reserveBeyondEstimate(call, resultBytes(result), noMemoryForResult);
-    const lease = result.current?.lease;
-    return lease === undefined ? result : { ...result, ...this.reads.expiryOf(lease) };
+  write(command: PlainCommand, call: Call): Promise<WriteResult> {
+    return writeCommand(this.#writing, command, call);
   }
 
   /** A read-only transaction runs as a read, and adds no log entry. */
-  txn(txn: Txn, call: Call): Promise<SuccessResult> {
+  txn(txn: Txn, call: Call): Promise<WriteResult> {
     if (isReadOnly(txn)) return this.reads.txn(txn, call);
     const { compares, success, failure } = txn;
     return this.write({ type: "txn", compares, success, failure }, call);

@@ -308,20 +308,30 @@ export class Reads {
   /** Adds the `expiry` of a key that expires. */
   withExpiry<Found extends Metadata>(found: Found): WithExpiry<Found> {
     if (found.lease === undefined) return found;
-    const { expiry } = this.expiryOf(found.lease);
-    if (expiry !== undefined) return { ...found, expiry };
-    const { store, node } = this.#deps;
-    const ttlMs = (store.leases.ended.deadlineOf(found.lease) ?? 0) - node.clusterTime();
+    const expiry = this.#expiryOf(found.lease);
+    if (expiry !== null) return { ...found, expiry };
+    const ttlMs = this.#endedTtlMs(found.lease);
     return { ...found, hasLeaseEnded: true, ...(ttlMs > 0 && { expiry: { lease: null, ttlMs } }) };
   }
 
-  /** The `expiry` of keys that are attached to this lease. */
-  expiryOf(id: LeaseId): WithExpiry<object> {
+  /** The expiry that a write gave its key. By the time of a replay, the lease may have ended. */
+  expiryOfWritten(id: LeaseId): Expiry {
+    return this.#expiryOf(id) ?? { lease: id, ttlMs: this.#endedTtlMs(id) };
+  }
+
+  /** The time that a TTL would have left if a change of its key had not ended it, or else 0. */
+  #endedTtlMs(id: LeaseId): number {
+    const { store, node } = this.#deps;
+    return Math.max(0, (store.leases.ended.deadlineOf(id) ?? 0) - node.clusterTime());
+  }
+
+  /** The expiry of keys that are attached to this lease, or null if the lease has ended. */
+  #expiryOf(id: LeaseId): Expiry | null {
     const { store, node } = this.#deps;
     const lease = store.leases.findIncludingHidden(id);
-    if (lease === null) return {};
+    if (lease === null) return null;
     const ttlMs = Math.max(0, lease.deadline - node.clusterTime());
-    return { expiry: { lease: store.leases.get(id) === null ? null : id, ttlMs } };
+    return { lease: store.leases.get(id) === null ? null : id, ttlMs };
   }
 
   async #read<Found>(

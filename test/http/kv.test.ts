@@ -70,23 +70,6 @@ describe("writing", () => {
     expect(await bodyOf(put({ value: "c" }, "?prev=false"))).not.toHaveProperty("prev");
   });
 
-  test("an idempotent retry omits prev, because null would mean that the key was new", async () => {
-    const ask = (method: "PUT" | "DELETE") =>
-      site.send(`${path}?prev`, {
-        method,
-        headers: { "idempotency-key": `${key}-${method}` },
-        ...(method === "PUT" && { body: { value: "b" } }),
-      });
-    await put({ value: "a" });
-    for (const method of ["PUT", "DELETE"] as const) {
-      const first = await bodyOf(ask(method));
-      const { prev, ...rest } = first;
-      expect(prev).toMatchObject({ value: method === "PUT" ? "a" : "b" });
-      const again = await bodyOf(ask(method));
-      expect(again).toEqual(rest);
-    }
-  });
-
   test.each([
     ["utf8", "text", "text", "utf8"],
     ["base64", "dGV4dA==", "text", "utf8"],

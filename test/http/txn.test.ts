@@ -217,8 +217,7 @@ describe("Idempotency-Key", () => {
     expect(await value("n")).toBe("3");
   });
 
-  test("a replayed response omits the values that were read", async () => {
-    const before = await revision();
+  test("a replayed response has the values that were read", async () => {
     await put("a", "1");
     const headers = { "idempotency-key": `${prefix}read` };
     const success = [
@@ -237,12 +236,7 @@ describe("Idempotency-Key", () => {
       { get: { items: [{ value: "2" }, { value: "3" }], count: 2, more: false } },
       { delete: { deleted: 1, prev: [{ value: "3" }] } },
     ]);
-    const metadata = { version: 2, create_revision: before + 1, mod_revision: before + 3 };
-    expect(await ask()).toEqual([
-      { put: metadata },
-      { get: { items: [], count: 2, more: true } },
-      { delete: { deleted: 1 } },
-    ]);
+    expect(await ask()).toEqual(first);
   });
 
   test("a different request with the same key is rejected", async () => {

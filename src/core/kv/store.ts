@@ -3,12 +3,11 @@ import { assert } from "../../lib/assert.ts";
 import { type Guard, UNGUARDED } from "../../lib/guard.ts";
 import { activeAlarms } from "./alarms.ts";
 import { rangeResultOf, type RangeResult, select, type Selection } from "./mvcc/selection.ts";
-import { authSnapshotRecords } from "./auth/codec.ts";
 import { authorizeCommand } from "./auth/authorize.ts";
 import { type AuthInfo, Users } from "./auth/users.ts";
 import { applyCommand } from "./commands/apply.ts";
 import { StateHash } from "./state-hash.ts";
-import { decodeCommitted, decodeType, type Quota } from "./commands/command.ts";
+import { decodeCommitted, decodeType, type PlainCommand, type Quota } from "./commands/command.ts";
 import type { Change } from "./mvcc/deleted-range.ts";
 import { Digest } from "./digest.ts";
 import { withCopiedValues } from "./commands/copy-values.ts";
@@ -31,8 +30,10 @@ import { effectOf, hasAmpleSpace, hasRoom, trimHistory, usedBytes, usedParts } f
 import type { UsedParts } from "./used-parts.ts";
 import { NO_QUOTA, rulesOf, type ReplicatedState } from "./state.ts";
 import { IdempotencyTable } from "./idempotency.ts";
-import { type KvResult, resultBytes } from "./commands/result.ts";
-import { encodeSnapshot, type FrozenStore } from "./snapshot/writer.ts";
+import { ReplayReader } from "./commands/replay-reader.ts";
+import { type KvResult, resultBytes, type SuccessResult } from "./commands/result.ts";
+import { freezeState } from "./snapshot/freeze.ts";
+import type { FrozenStore } from "./snapshot/writer.ts";
 import { SnapshotReader } from "./snapshot/reader.ts";
 import { OperationCounts } from "./operation-counts.ts";
 import type { Txn } from "./commands/operation.ts";
@@ -314,6 +315,15 @@ export class KvStore {
     return { ok: true, revision, current: null, previous: null, deleted: 0, txn: result };
   }
 
+  /** Adds the values that a replayed write has read. The result is null if they are unavailable. */
+  readReplay(
+    command: PlainCommand,
+    cached: SuccessResult,
+    bytesMax: number,
+  ): IncrementalRead<SuccessResult | null> {
+    return new ReplayReader(this.keyspace, cached, bytesMax).read(command);
+  }
+
   /**
    * Runs a query in slices, at a readable revision. The result is null if its keys and values
    * exceed `bytesMax`.
@@ -429,32 +439,7 @@ export class KvStore {
    * Captures the current state, so that it can be encoded incrementally while commands continue.
    */
   freeze(): FrozenStore {
-    const { keyspace, leases, responses, users, quota, format, clusterIds } = this.state;
-    const view = this.guard.critical(() => {
-      leases.detachPending();
-      return keyspace.freeze();
-    });
-    const fields = {
-      ...this.hash.freeze(),
-      time: this.time,
-      leases: leases.freeze(),
-      nextLease: leases.nextId,
-      responses: responses.freeze(),
-      users: authSnapshotRecords(users),
-      quota,
-      format,
-      clusterIds,
-      alarms: this.alarms,
-      times: this.state.times.freeze(this.time),
-      prefixQuotas: this.prefixQuotas,
-      endedTtls: leases.ended.freeze(view.compactRevision),
-    };
-    return {
-      view,
-      fields,
-      chunks: () => encodeSnapshot(view, fields),
-      release: () => this.guard.critical(() => keyspace.release(view)),
-    };
+    return freezeState(this.state, { ...this.hash.freeze(), time: this.time }, this.guard);
   }
 
   /** Drops the keys and leases. Nothing may use the store until a snapshot is committed. */

@@ -61,10 +61,17 @@ const keyItem = component("KeyItem", "A key in a list; keys_only omits its value
   ...expiry,
 });
 
+const omission = {
+  values_omitted: z
+    .literal(true)
+    .optional()
+    .describe("this repeated write lacks prev and items, because their history is compacted"),
+};
+
 export const putResult = component(
   "PutResult",
   "The key after the write. With prev, also its previous state: null if it is new.",
-  { key: z.string(), ...metadata, ...expiry, prev: keyValue.nullable().optional() },
+  { key: z.string(), ...metadata, ...expiry, prev: keyValue.nullable().optional(), ...omission },
 );
 
 const deleted = z.int().nonnegative().describe("the number of deleted keys");
@@ -73,6 +80,7 @@ export const deleteResult = component("DeleteResult", "The result of a delete, a
   deleted,
   revision,
   prev: keyValue.nullable().optional(),
+  ...omission,
 });
 
 export const counter = component("Counter", "A counter after the increment.", {
@@ -138,7 +146,7 @@ const operationResult = z
 export const txnResult = component(
   "TxnResult",
   "Which branch ran, and the result of each operation.",
-  { succeeded: z.boolean(), revision, results: z.array(operationResult) },
+  { succeeded: z.boolean(), revision, results: z.array(operationResult), ...omission },
 );
 
 const leaseFields = {

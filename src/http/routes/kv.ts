@@ -1,7 +1,7 @@
 /** Single keys at `/v1/kv/{key}`, with their metadata in the body. */
 import { z } from "zod";
 import { byteStringToText } from "../../lib/buffer.nodejs.ts";
-import type { SuccessResult } from "../../core/kv/commands/result.ts";
+import type { WriteResult } from "../../service/write-command.ts";
 import { parseValue } from "../body.ts";
 import type { Headers } from "../errors.ts";
 import { serializeJson } from "../incremental-json.ts";
@@ -165,19 +165,20 @@ export const kvRoutes = [
       const operation = { type: "increment", key, ...body } as const;
       const { done, result } = await runOperation(service, call, operation);
       const { value, current } = result;
+      const { lease } = current;
       const headers = {
         ...txnHeaders(done),
         ...keyHeaders(current),
-        ...expiryHeaders(service.reads.withExpiry(current)),
+        ...(lease !== undefined && expiryHeaders({ expiry: service.reads.expiryOfWritten(lease) })),
       };
       return jsonResponse({ value, ...serializeMetadata(current) }, headers);
     },
   }),
 ];
 
-/** Serializes the previous value. Replayed results omit it, because values are not cached. */
-function serializePrevious({ previous, isReplay }: SuccessResult) {
-  if (isReplay === true) return {};
+/** Serializes the previous value, which is null only if the key did not exist. */
+function serializePrevious({ previous, areValuesOmitted }: WriteResult) {
+  if (areValuesOmitted) return { values_omitted: true };
   return { prev: previous === null ? null : serializeItem(previous) };
 }
 

@@ -60,8 +60,7 @@ export const txnRoutes = [
       "one log entry and one revision. The limits are 128 operations and 8 MiB in total. A " +
       "compare names exactly one of version, mod_revision, create_revision, lease, value and " +
       "exists; a get names a key or a prefix. A transaction that can write is rejected if it " +
-      "would read more than 50,000 keys or 16 MiB: use a list instead. A response replayed for " +
-      "an Idempotency-Key omits the values that were read, and sets more where there were any.",
+      "would read more than 50,000 keys or 16 MiB: use a list instead.",
     query: { ...commonParams, fail: z.enum(["409"], "use 409, or leave it out").optional() },
     body: txnBody,
     successes: { 200: json(txnResult, TXN_RESPONSE_HEADERS) },
@@ -96,7 +95,12 @@ export const txnRoutes = [
         const about = { details: { revision }, isReplay: done.isReplay === true };
         throw new HttpError("TXN_FAILED", "a compare failed, so nothing was written", about);
       }
-      const result = () => ({ succeeded, revision, results: serializeResults(results) });
+      const result = () => ({
+        succeeded,
+        revision,
+        results: serializeResults(results),
+        ...(done.areValuesOmitted && { values_omitted: true }),
+      });
       return {
         status: 200,
         headers: txnHeaders(done),

@@ -140,7 +140,7 @@ const first = txnOf(
 );
 
 /** Valid transactions, including nested ones. */
-const someTxn: fc.Arbitrary<Txn> = txnOf(
+export const someTxn: fc.Arbitrary<Txn> = txnOf(
   fc.oneof({ weight: 4, arbitrary: operation }, { weight: 1, arbitrary: first.map(inTxn) }),
 ).filter((txn) => validateTxn(txn) === null);
 
