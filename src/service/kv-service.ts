@@ -301,6 +301,11 @@ export class KvService {
     return this.#readBarrier.tryWaitForReadIndex(this.timeouts.catchUpMs);
   }
 
+  /** See `ReadBarrier.revisionAtEndOfLog`. */
+  revisionAtEndOfLog(timeoutMs: number): Promise<number> | null {
+    return this.#readBarrier.revisionAtEndOfLog(timeoutMs);
+  }
+
   /** Resolves to whether a linearizable read would succeed within this time. */
   tryCatchUp(timeoutMs: number): Promise<boolean> {
     return this.#readBarrier.tryWaitForReadIndex(timeoutMs);

@@ -1,5 +1,4 @@
 /** Calls back when entries are applied, with their results. */
-import { must } from "../../lib/assert.ts";
 import { type Guard, UNGUARDED } from "../../lib/guard.ts";
 import { TransientMap } from "../../lib/transient-map.ts";
 import type { Index, Position, Term } from "../raft/types.ts";
@@ -167,11 +166,6 @@ function resolveOutcome<Result>(
   applied: { readonly position: Position; readonly result: Result | null },
 ): void {
   const { position, result } = applied;
-  if (term !== position.term) done({ kind: "lost" });
-  else
-    done({
-      kind: "applied",
-      result: must(result, "the entry has no result"),
-      index: position.index,
-    });
+  if (term !== position.term || result === null) done({ kind: "lost" });
+  else done({ kind: "applied", result, index: position.index });
 }

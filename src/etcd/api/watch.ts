@@ -24,6 +24,7 @@ import {
 import { asRpcError, etcdError, formatRpcError } from "./errors.ts";
 import { Code, RpcError } from "../../net/grpc/status.ts";
 import { MessageWriter, withHeader } from "./encoding.ts";
+import { WatchStart } from "./watch-start.ts";
 import { entryFields, type FieldWriter } from "../files/protobuf.ts";
 
 type Response = MessageInitShape<typeof WatchResponseSchema>;
@@ -91,8 +92,13 @@ class WatchStream {
     this.#exchange.onClose(() => {
       for (const watch of this.#watches.values()) watch.close();
     });
+    const start = new WatchStart(
+      this.backend.service,
+      (request, revision) => this.#onRequest(request, revision),
+      () => this.#watches.size > 0,
+    );
     // A client that half-closes the stream still receives its events.
-    this.#exchange.receive((request) => this.#onRequest(request));
+    this.#exchange.receive((request) => start.onRequest(request));
   }
 
   /** Returns false if the sender must wait for the client to read. */
@@ -172,10 +178,12 @@ class WatchStream {
     });
   }
 
-  #onRequest({ requestUnion }: WatchRequest): void {
+  #onRequest({ requestUnion }: WatchRequest, revision: number): void {
+    if (this.#exchange.isOver) return;
     switch (requestUnion.case) {
       case "createRequest":
-        return this.#create(requestUnion.value);
+        // A compaction may have passed the revision while the request waited.
+        return this.#create(requestUnion.value, Math.max(revision, this.backend.compactRevision));
       case "cancelRequest": {
         const watch = this.#watches.get(requestUnion.value.watchId);
         if (watch === undefined) return;
@@ -196,7 +204,7 @@ class WatchStream {
     }
   }
 
-  #create(request: WatchCreateRequest): void {
+  #create(request: WatchCreateRequest, revision: number): void {
     const { rangeEnd, startRevision, watchId } = request;
     const key = request.key.length === 0 ? FIRST_KEY : request.key;
     const range = keyRangeOf(truncateBound(key), truncateBound(rangeEnd));
@@ -209,10 +217,11 @@ class WatchStream {
     if (startRevision < 0n) return this.#refuse(etcdError("compacted").message);
     const { service } = this.backend;
     const watch = new StreamWatch(this, watchId === 0n ? this.#freeId() : watchId, request);
+    watch.resumeRevision = Number(startRevision) || revision;
     const selection = { ...range, kinds: kindsOf(request.filters), withPrevious: request.prevKv };
     const opened = this.#open({
       selection,
-      since: startRevision === 0n ? service.revision : Number(startRevision) - 1,
+      since: startRevision === 0n ? revision : Number(startRevision) - 1,
       sink: watch,
       messageBytes: MESSAGE_BYTES,
       progressMs: request.progressNotify ? this.#progressMs : Number.POSITIVE_INFINITY,
@@ -222,14 +231,14 @@ class WatchStream {
     if (opened instanceof RpcError) return this.#refuse(formatRpcError(opened));
     if (opened === "TOO_MANY") return this.#refuse(etcdError("tooManyRequests").message);
     if (opened === "CLOSED") return this.#exchange.end(etcdError("stopped"));
-    this.send({ header: this.backend.header(), watchId: watch.id, created: true });
+    this.send({ header: this.backend.header(revision), watchId: watch.id, created: true });
     if (opened === "COMPACTED") {
       return this.#sendCompacted(watch.id, this.backend.compactRevision);
     }
     watch.opened = opened;
-    if (startRevision === 0n && service.watches.hasEventNow(selection)) {
-      watch.earlierEventRevision = service.revision;
-    }
+    const mayHaveEvent = () =>
+      revision < service.revision || service.watches.hasEventNow(selection);
+    if (startRevision === 0n && mayHaveEvent()) watch.earlierEventRevision = revision;
     this.#watches.set(watch.id, watch);
     if (this.#progress === null) return;
     // The client will apply the pending progress notification to this watch too, so it must confirm
@@ -302,7 +311,7 @@ class StreamWatch implements WatchSink {
   #hasBegun = false;
   opened: OpenWatch | null = null;
   /** The start revision with which etcd's Go client would create this watch again. */
-  resumeRevision: number;
+  resumeRevision = 0;
   /** The revision of the watch's creation, if it has an event that the watch must not get. */
   earlierEventRevision: number | null = null;
 
@@ -312,7 +321,6 @@ class StreamWatch implements WatchSink {
     this.#encodedId = encodeMessage(WatchResponseSchema, { watchId: id });
     this.#wantsFragments = request.fragment;
     this.#wantsProgress = request.progressNotify;
-    this.resumeRevision = Number(request.startRevision) || stream.backend.service.revision;
   }
 
   drained(): void {

@@ -15,7 +15,7 @@ import type { ClientRequestStats } from "./client-request-stats.ts";
 import { checkRevisionInHistory } from "../../net/request/revisions.ts";
 
 export interface ReadBarrierDeps {
-  readonly node: Pick<RaftNode<KvResult>, "readIndex" | "whenReached" | "status">;
+  readonly node: Pick<RaftNode<KvResult>, "readIndex" | "whenReached" | "whenApplied" | "status">;
   readonly store: KvStore;
   readonly leaders: LeaderWatch;
   readonly readIndexes: Pick<LeaderCalls<ReadProof, ReadIndex>, "submit">;
@@ -162,6 +162,28 @@ export class ReadBarrier {
     return this.tryWaitForReadIndex(
       Math.min(this.#deps.timeouts.catchUpMs, (deadline - clock.now()) / 2),
     );
+  }
+
+  /**
+   * Resolves to the revision after the entries that a follower has received so far, or to its
+   * revision at the timeout. Returns null if no commit is expected. This needs no message.
+   */
+  revisionAtEndOfLog(timeoutMs: number): Promise<number> | null {
+    const { leaders, node, store, clock } = this.#deps;
+    if (leaders.leader === null || leaders.leader === leaders.self) return null;
+    const { lastIndex: index, lastTerm: term, applied } = node.status();
+    if (index <= applied) return null;
+    return new Promise((resolve) => {
+      const stopTimer = clock.after(timeoutMs, () => {
+        stopWaiting();
+        resolve(store.revision);
+      });
+      // Unlike `whenReached`, this calls back before the next entry is applied.
+      const stopWaiting = node.whenApplied({ index, term }, () => {
+        stopTimer();
+        resolve(store.revision);
+      });
+    });
   }
 
   #recordLatency(startedAt: Millis): void {
