@@ -26,7 +26,7 @@ export interface AuditOptions {
 
 const STDOUT = 1;
 /** The usual length of a line without its keys. */
-const LINE_CHARS = 150;
+const LINE_CHARS = 170;
 /** How often to check whether the file was rotated. */
 const ROTATION_CHECK_MS = 1_000;
 /** The audit log reveals who accessed which keys, so only its owner may read it. */
@@ -132,7 +132,8 @@ function charsOf({ range }: AuditAction): number {
 }
 
 function lineOf(node: string, record: AuditRecord) {
-  const { user, client, action, range, lease, about, result, revision } = record;
+  const { user, client, action, range, lease, about, result, hasChanged, isReplay, revision } =
+    record;
   const isUnknown = UNAUTHENTICATED_RESULTS.includes(result);
   const bytesMax = isUnknown ? UNAUTHENTICATED_BOUND_BYTES_MAX : BOUND_BYTES_MAX;
   return {
@@ -145,6 +146,8 @@ function lineOf(node: string, record: AuditRecord) {
     ...(lease !== undefined && { lease: String(lease) }),
     ...(about !== undefined && { about: byteStringToText(about) }),
     result,
+    ...(hasChanged !== undefined && { changed: hasChanged }),
+    ...(isReplay === true && { replayed: true }),
     revision,
   };
 }

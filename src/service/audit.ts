@@ -20,6 +20,8 @@ export interface AuditAction {
   readonly lease?: LeaseId;
   /** The affected user, role or member, or a short description. */
   readonly about?: string;
+  /** Whether a write of keys has changed any. It is omitted if the outcome is not known. */
+  readonly hasChanged?: boolean;
 }
 
 export interface AuditRecord extends AuditAction {
@@ -30,6 +32,8 @@ export interface AuditRecord extends AuditAction {
   readonly result: "ok" | ErrorCode;
   /** The store's revision after the action. */
   readonly revision: number;
+  /** The request has repeated an earlier one with its idempotency key, and got that result. */
+  readonly isReplay?: boolean;
 }
 
 export interface AuditLog {
@@ -49,10 +53,16 @@ export function auditActionsOf(
 ): readonly AuditAction[] {
   switch (command.type) {
     case "put":
-    case "delete":
-      return [{ action: command.type, range: { key: command.key } }];
-    case "txn":
-      return actionsInTxn(command, (result?.ok && result.txn) || null);
+    case "delete": {
+      const action = { action: command.type, range: { key: command.key } };
+      if (result === null) return [action];
+      const hasChanged = result.ok && (command.type === "put" || result.deleted > 0);
+      return [{ ...action, hasChanged }];
+    }
+    case "txn": {
+      const actions = actionsInTxn(command, (result?.ok && result.txn) || null);
+      return result?.ok === false ? actions.map(asUnchanged) : actions;
+    }
     case "grant":
     case "revoke":
       return [{ action: command.type, lease: command.id }];
@@ -158,5 +168,13 @@ function actionsOfOperation(
   if (operation.type === "txn") {
     return actionsInTxn(operation, result?.type === "txn" ? result : null);
   }
-  return [{ action: operation.type === "get" ? "read" : operation.type, range: operation }];
+  if (operation.type === "get") return [{ action: "read", range: operation }];
+  const action = { action: operation.type, range: operation };
+  if (result === undefined) return [action];
+  return [{ ...action, hasChanged: result.type !== "delete" || result.deleted > 0 }];
+}
+
+/** Marks an action of a refused transaction. */
+function asUnchanged(action: AuditAction): AuditAction {
+  return action.action === "read" ? action : { ...action, hasChanged: false };
 }

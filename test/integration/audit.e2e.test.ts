@@ -89,6 +89,51 @@ test("the audit log records user, action, result and revision, and no secrets", 
   expect(readFileSync(path, "utf8")).not.toContain("canary");
 });
 
+test("the line of a write says whether it changed anything, and at which revision", async () => {
+  const folder = temporaryDirectory();
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const path = join(folder, "audit.jsonl");
+  const node = await nodeWith({ "audit-log": path });
+  const send = (method, url, body?, headers = {}) =>
+    call(`${node.url}${url}`, { method, headers, ...(body && { body }) });
+  const burst = await Promise.all(
+    Array.from({ length: 50 }, (_, at) => send("PUT", `/v1/kv/burst/${at}`, { value: "" })),
+  );
+  for (const id of ["first", "first", "second"])
+    await send("DELETE", "/v1/kv/burst/0", null, { "idempotency-key": id });
+  await send("PUT", "/v1/kv/burst/1?version=0", { value: "" });
+  const success = [
+    { delete: { key: "missing" } },
+    { increment: { key: "count" } },
+    { delete_prefix: { prefix: "burst/" } },
+    { get: { key: "last" } },
+  ];
+  await send("POST", "/v1/txn", { success });
+
+  const lines = await until("the last line is logged", () => {
+    const all = wholeLines(path).map((line) => JSON.parse(line));
+    return all.at(-1)?.key === "last" ? all : null;
+  });
+  const puts = lines.slice(0, burst.length);
+  for (const { body } of burst) {
+    const line = puts.find(({ key }) => key === body["key"]);
+    expect(line).toMatchObject({ changed: true, revision: body["mod_revision"] });
+  }
+  const rest = lines.slice(burst.length);
+  expect(
+    rest.map(({ action, key, changed, replayed }) => [action, key, changed, replayed]),
+  ).toEqual([
+    ["delete", "burst/0", true, undefined],
+    ["delete", "burst/0", true, true],
+    ["delete", "burst/0", false, undefined],
+    ["put", "burst/1", false, undefined],
+    ["delete", "missing", false, undefined],
+    ["increment", "count", true, undefined],
+    ["delete", "burst/", true, undefined],
+    ["read", "last", undefined, undefined],
+  ]);
+});
+
 test("auditing of unauthenticated requests is rate-limited, and drops are counted", async () => {
   const folder = temporaryDirectory();
   onTestFinished(() => rmSync(folder, { recursive: true }));

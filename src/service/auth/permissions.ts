@@ -6,7 +6,7 @@ import { isSamePassword } from "../../core/kv/auth/password-hash.ts";
 import type { AccessRequirement, AuthInfo } from "../../core/kv/auth/users.ts";
 import type { PlainCommand } from "../../core/kv/commands/command.ts";
 import type { KvResult, KvStore } from "../../core/kv/store.ts";
-import { type AuditLog, type AuditAction, auditActionsOf } from "../audit.ts";
+import { type AuditLog, type AuditAction, type AuditRecord, auditActionsOf } from "../audit.ts";
 import { type Call, userOf } from "../../net/request/call.ts";
 import { type ErrorCode, ServiceError } from "../../net/request/errors.ts";
 import { accessRefused, refusalError } from "../refusals.ts";
@@ -95,8 +95,16 @@ export class Permissions {
 
   /** Records a command that was already authorized and has a result. */
   recordResult(actor: Actor, command: PlainCommand, result: KvResult): void {
+    if (this.#deps.audit === null) return;
     const code = result.ok ? "ok" : refusalError(result).code;
-    this.#record(actor, auditActionsOf(command, result), code);
+    // The store may have applied later commands by now.
+    const { revision, isReplay = false } = result;
+    const actions = auditActionsOf(command, result).map((each) => ({
+      ...each,
+      revision,
+      isReplay,
+    }));
+    this.#record(actor, actions, code);
   }
 
   /** Records a write in the audit log when its outcome is known. */
@@ -134,14 +142,14 @@ export class Permissions {
 
   #record(
     { author, client }: Actor,
-    actions: readonly AuditAction[],
+    actions: readonly (AuditAction & Partial<AuditRecord>)[],
     result: "ok" | ErrorCode,
   ): void {
     const { audit, store } = this.#deps;
     if (audit === null || author === "node") return;
     const { revision } = store;
     const user = author?.user ?? null;
-    for (const action of actions) audit.record({ user, client, ...action, result, revision });
+    for (const action of actions) audit.record({ user, client, revision, ...action, result });
   }
 }
 
