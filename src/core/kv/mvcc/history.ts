@@ -11,6 +11,7 @@
 import { must } from "../../../lib/assert.ts";
 import { type Change, DeletedRange } from "./deleted-range.ts";
 import { FIXED_RULES } from "../rules.ts";
+import { LargeDeletes } from "./large-deletes.ts";
 import { NO_ROW, type Row } from "./row-pages.ts";
 import type { Rows } from "./rows.ts";
 import { VERSION_BYTES } from "./version.ts";
@@ -47,6 +48,7 @@ export class History {
   readonly totals: Record<Measure, number> = { bytes: 0, versions: 0, weight: 0 };
   /** The part of `totals` that belongs to dropped changes. */
   private readonly droppedTotals: Record<Measure, number> = { bytes: 0, versions: 0, weight: 0 };
+  readonly largeDeletes = new LargeDeletes();
   /** The last revision that deleted keys, and how many of its tombstones have a weight. */
   private deletedAt = 0;
   private tombstones = 0;
@@ -73,6 +75,9 @@ export class History {
     block.bytes[at] = totals.bytes += bytes;
     block.versions[at] = totals.versions += versions;
     block.weight[at] = totals.weight += this.weightOf(change, bytes);
+    if (change instanceof DeletedRange || !this.rows.isLive(change)) {
+      this.largeDeletes.add(this.revisionOf(change), bytes);
+    }
     this.count++;
   }
 

@@ -10,6 +10,7 @@ import {
 import { History, type Measure } from "./history.ts";
 import type { Key } from "./key.ts";
 import { KeyIndex } from "./key-index.ts";
+import type { Deletion } from "./large-deletes.ts";
 import { PrefixBounds } from "./prefix-bounds.ts";
 import type { KeyRange } from "./query.ts";
 import type { IncrementalRead } from "./range.ts";
@@ -118,6 +119,11 @@ export class Keyspace {
     return this.history.totalFrom(this.revision, "bytes");
   }
 
+  /** The revisions in the history that have deleted much data, oldest first. */
+  get largeDeletes(): readonly Readonly<Deletion>[] {
+    return this.history.largeDeletes.all;
+  }
+
   /** The total size of all versions ever replaced or deleted. It never decreases. */
   get replacedBytes(): number {
     return this.history.totals.bytes;
@@ -219,6 +225,7 @@ export class Keyspace {
     this.compactRevision = revision;
     this.compactedBytes = this.history.totalBefore(revision, "bytes");
     this.compactedWeight = this.history.totalBefore(revision, "weight");
+    this.history.largeDeletes.compact(revision);
   }
 
   /** Raises the revision to at least `revision` without a change, leaving a gap in the history. */

@@ -70,8 +70,32 @@ function smallHistoryStart(
   const now = times.clocks.timeAt(times.clocks.after(clusterTime));
   const byAge =
     now === null ? olderThan(ageMs) : times.before(now - ageMs + 1, keyspace.revision)?.first;
-  const bySize = revisionBySize(keyspace, Math.min(bytesMax, quotaBytes * quotaShare));
+  const bySize = revisionSparingOneDelete(keyspace, Math.min(bytesMax, quotaBytes * quotaShare));
   return Math.max(byAge ?? 0, bySize);
+}
+
+/** A delete stands out if it is this many times as large as every other that is kept with it. */
+const OUTSTANDING_FACTOR = 2;
+
+/**
+ * As `revisionBySize`, but one delete that stands out does not count. That is the kind of mistake
+ * that the history is kept for. A steady load has no such delete, and so keeps no more.
+ */
+function revisionSparingOneDelete(keyspace: Keyspace, bytesMax: number): number {
+  let start = revisionBySize(keyspace, bytesMax);
+  if (start === 0) return 0;
+  const deletes = keyspace.largeDeletes;
+  let largestLater = 0;
+  for (const [at, { revision, bytes }] of [...deletes.entries()].toReversed()) {
+    const standsOut = bytes >= OUTSTANDING_FACTOR * largestLater;
+    largestLater = Math.max(largestLater, bytes);
+    if (!standsOut) continue;
+    const rival = deletes.slice(0, at).findLast((each) => OUTSTANDING_FACTOR * each.bytes > bytes);
+    const afterRival = rival === undefined ? 0 : rival.revision + 1;
+    const sparing = Math.max(revisionBySize(keyspace, bytesMax + bytes), afterRival);
+    if (sparing < revision) start = Math.min(start, sparing);
+  }
+  return start;
 }
 
 /**

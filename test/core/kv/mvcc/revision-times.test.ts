@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { type Command, encodeCommand } from "../../../../src/core/kv/commands/command.ts";
 import { KvStore } from "../../../../src/core/kv/store.ts";
-import { agesAt, chunksOf, compact, drain, put, restored } from "../fixtures.ts";
+import { agesAt, chunksOf, compact, drain, key, put, restored } from "../fixtures.ts";
 
 const NOON = Date.UTC(2026, 4, 4, 12);
 const FORMAT_4: Command = { type: "format", format: 4 };
@@ -155,4 +155,56 @@ test("old history is compacted down to 1/16 of the quota, but recent history is 
   run(store, [20 * HOUR, compact(store.compactionDue(agesAt(store, 20 * HOUR), RETENTION))]);
   expect(store.historyBytes).toBeLessThanOrEqual(bytes / 16);
   expect(store.historyBytes).toBeGreaterThan(bytes / 24);
+});
+
+/** The history of a store with this quota is small up to 1 MiB. */
+const QUOTA = { type: "quota", bytes: 16 * 1024 * 1024, isDiskLow: false };
+
+/** Writes keys of 64 KiB, and deletes them at once. Returns the revision before the delete. */
+function deleteKeys(store: KvStore, time: number, count: number): number {
+  for (let at = 0; at < count; at++) run(store, [time, put(`big/${at}`, "v".repeat(65_536))]);
+  const range = { type: "delete", key: key("big/"), end: key("big0"), returnPrevious: false };
+  run(store, [time, { type: "txn", compares: [], success: [range], failure: [] }]);
+  return store.revision - 1;
+}
+
+function compactIfDue(store: KvStore, time: number): void {
+  const due = store.compactionDue(agesAt(store, time), RETENTION);
+  if (due !== null) run(store, [time, compact(due)]);
+}
+
+test.each([10, 100])("one delete of %i large keys leaves the day of history whole", (count) => {
+  const original = run(started(5), [0, QUOTA]);
+  for (let at = 0; at < 12; at++) run(original, [HOUR, put("hot", "v".repeat(65_536))]);
+  const before = deleteKeys(original, HOUR, count);
+  run(original, [HOUR, write]);
+  for (const store of [restored(chunksOf(original)), original]) {
+    compactIfDue(store, 23 * HOUR);
+    expect(store.compactRevision).toBe(0);
+    compactIfDue(store, 26 * HOUR);
+    expect(store.problemAt(before)).toBe("REVISION_COMPACTED");
+  }
+});
+
+test("the later of two large deletes can be undone", () => {
+  const store = run(started(5), [0, QUOTA]);
+  deleteKeys(store, HOUR, 50);
+  const before = deleteKeys(store, 2 * HOUR, 40);
+  run(store, [2 * HOUR, write]);
+  compactIfDue(store, 3 * HOUR);
+  expect(store.problemAt(before)).toBeNull();
+  expect(store.historyBytes).toBeLessThan(41 * 65_536);
+});
+
+test.each([
+  ["updates", (store, time) => run(store, [time, put("hot", "v".repeat(200_000))])],
+  ["deletes", (store, time) => deleteKeys(store, time, 3)],
+])("a steady load of %s keeps only a small history", (_name, load) => {
+  const store = run(started(5), [0, QUOTA]);
+  for (let hour = 1; hour < 20; hour++) {
+    load(store, hour * HOUR);
+    run(store, [hour * HOUR, write]);
+    compactIfDue(store, (hour + 0.5) * HOUR);
+    expect(store.historyBytes).toBeLessThanOrEqual(QUOTA.bytes / 16);
+  }
 });
