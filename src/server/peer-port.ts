@@ -7,16 +7,18 @@ import { provesRollback } from "../service/cluster/rollback-detection.ts";
 import { FORMAT } from "../core/kv/format.ts";
 import { memberOf } from "../core/raft/membership.ts";
 import type { IdentityClaim } from "../net/peer/wire/call-schemas.ts";
-import type { Admission, Sender } from "../net/peer/wire/identity.ts";
+import type { Admission, ClusterMismatch, Sender } from "../net/peer/wire/identity.ts";
 import {
   createPeerServer,
   type PeerServer,
+  type PeerServerOptions,
   peerServerLimits,
 } from "../net/peer/serving/peer-server.ts";
 import type { NodeComponents } from "./components.ts";
 import { confirmPeerIdentity } from "./peer-transport.ts";
 import type { Config } from "./config/config.ts";
 import type { Context } from "./context.ts";
+import type { LoneFounder } from "./members/lone-founder.ts";
 import { peerHandlers, type PeerTarget } from "./peer-handlers.ts";
 import { throttled } from "./process/throttle.ts";
 
@@ -33,22 +35,36 @@ export interface PeerPort extends PeerServer {
   activate(onRollback: () => void): void;
 }
 
-export function createPeerPort(parts: NodeComponents, context: Context): PeerPort {
+export function createPeerPort(
+  parts: NodeComponents,
+  founder: Pick<LoneFounder, "onCall">,
+  context: Context,
+): PeerPort {
+  const { config, log } = context;
+  const logMismatch = throttled((mismatch: ClusterMismatch) => {
+    log.error(withFlagsOf(config, clusterMismatchMessage(mismatch, parts.opened.node.status())));
+  });
   let onRollback: (() => void) | null = null;
   const server = peerServer(parts, context, {
     isRunning: () => onRollback !== null,
     onRollbackDetected: () => onRollback?.(),
+    onForeignCluster(mismatch, mayBeUnstarted) {
+      // A founder that lists this node by mistake has no data, and must not close it.
+      if (mayBeUnstarted || !founder.onCall(mismatch.foreign)) logMismatch(mismatch);
+    },
   });
   return { ...server, activate: (handler) => void (onRollback = handler) };
 }
 
-interface Activation extends Pick<PeerTarget, "isRunning"> {
+interface Activation
+  extends Pick<PeerTarget, "isRunning">,
+    Pick<PeerServerOptions, "onForeignCluster"> {
   readonly onRollbackDetected: () => void;
 }
 
 function peerServer(parts: NodeComponents, context: Context, activation: Activation): PeerServer {
   const { config, log, requests, monitoring, connections } = context;
-  const { isRunning, onRollbackDetected } = activation;
+  const { isRunning, onRollbackDetected, onForeignCluster } = activation;
   const { self, peerRegistry, opened, peers, transport } = parts;
   peers.listen();
   const { node } = opened;
@@ -96,9 +112,7 @@ function peerServer(parts: NodeComponents, context: Context, activation: Activat
       if (isRunning()) node.enqueue({ type: "arriving", peer, elapsedMs });
     },
     limits: { ...peerServerLimits(config.electionMs), connectionsMax: connections.peers },
-    onForeignCluster: throttled((mismatch) =>
-      log.error(withFlagsOf(config, clusterMismatchMessage(mismatch, node.status()))),
-    ),
+    onForeignCluster,
   });
 }
 

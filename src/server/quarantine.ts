@@ -78,10 +78,14 @@ function stalemateMessage(responses: readonly MemberDigests[]): string {
   );
 }
 
-/** Also closes pending requests and watches, because their data may be wrong. */
-function quarantine({ parts, gate, closeClients }: QuarantineTarget, line: string): void {
-  gate.quarantined = line;
-  parts.service.consistencyCheck.markCorrupt();
+function quarantine(target: QuarantineTarget, line: string): void {
+  target.gate.quarantined = line;
+  target.parts.service.consistencyCheck.markCorrupt();
+  leaveService(target);
+}
+
+/** Leaves Raft. Also closes pending requests and watches, because their data may be wrong. */
+export function leaveService({ parts, closeClients }: QuarantineTarget): void {
   parts.service.watches.close();
   closeClients();
   parts.opened.node.retire();

@@ -1,6 +1,7 @@
 /** Applies `--restore-from` and `--ignore-backups`, once all founders are known to be empty. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { BackupContent, ReadBackupOptions } from "../backup/reading/backup-content.ts";
 import { identitiesOf } from "../backup/reading/decryption.ts";
 import { findTimeline, timelinesIn } from "../backup/reading/select-timeline.ts";
@@ -14,16 +15,19 @@ import { formatTime } from "../lib/time.nodejs.ts";
 import { AmbiguousArgumentError, OperatorError } from "../lib/operator-error.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Config } from "./config/config.ts";
+import { withFlagsOf } from "./config/etcd/translate.ts";
 import { formatRestorePoint } from "./config/values.ts";
-import { readRestorable, writeRestored } from "./offline/restore.ts";
+import { defaultRestorePoint, readRestorable, writeRestored } from "./offline/restore.ts";
 import { newClusterId } from "./bootstrap/cluster-ids.ts";
 import { durableFiles } from "./bootstrap/directory/durable-files.ts";
 import { isNodeFile } from "./bootstrap/directory/file-names.ts";
 import { checkOldMembers, REJOIN_ADVICE } from "./bootstrap/old-members.ts";
 import type { Context } from "./context.ts";
+import { throttled } from "./process/throttle.ts";
 
 /** The restore writes here first, so that an interrupted one can start over. */
 const STAGING_DIRECTORY = ".restoring";
+const LISTING_RETRY_MS = 1_000;
 const CHART_VALUES =
   "The Helm chart's values are restore.from, restore.to and restore.ignoreBackups";
 
@@ -36,12 +40,7 @@ interface Options extends Context {
 
 /** Whether the settings ask for a restore, or for a check of the backups. */
 export function usesBackups(config: Config): boolean {
-  return config.restoreFrom !== null || (config.backupTo !== null && !ignoresAll(config));
-}
-
-function ignoresAll(config: Config): boolean {
-  const isUnset = config.ignoreBackups.length === 0;
-  return isIgnored("all", config) || (isUnset && config.restoreFrom === null);
+  return config.restoreFrom !== null || (config.backupTo !== null && !isIgnored("all", config));
 }
 
 function isIgnored(cluster: string, { ignoreBackups }: Config): boolean {
@@ -65,7 +64,8 @@ export async function startFromBackups(
     listings.set(location, timelines);
     return timelines;
   };
-  const existing = backupTo === null || ignoresAll(config) ? [] : await list(backupTo);
+  const isChecked = backupTo !== null && !isIgnored("all", config);
+  const existing = isChecked ? await untilReadable(() => list(backupTo), options) : [];
   if (restoreFrom === null) {
     checkNothingIsLeft(existing, config);
     return empty;
@@ -89,6 +89,29 @@ export async function startFromBackups(
     return await restoreInPlace(content, options);
   } finally {
     content.close?.();
+  }
+}
+
+/** A location that cannot be read may have the cluster's backups, so the first start waits. */
+async function untilReadable(
+  list: () => Promise<readonly Timeline[]>,
+  { config, gate, log, signal }: Options,
+): Promise<readonly Timeline[]> {
+  const remedy = "To start without that check, set --ignore-backups all";
+  const warn = throttled((why: string) => {
+    const what = `${describeEmpty(config)}, so it must check --backup-to for an earlier cluster`;
+    log.warn(withFlagsOf(config, `${what}, and keeps trying: ${why}. ${remedy}`));
+  });
+  // Anyone can read this status, so it omits the location and the cause.
+  gate.waitsFor = withFlagsOf(config, `a check of --backup-to before the first start. ${remedy}`);
+  for (;;) {
+    try {
+      return await list();
+    } catch (error) {
+      if (!(error instanceof OperatorError)) throw error;
+      warn(error.message);
+    }
+    await sleep(LISTING_RETRY_MS, undefined, { signal });
   }
 }
 
@@ -142,7 +165,7 @@ async function readSource(
     { ...reading, to: config.restoreTo ?? undefined },
     list,
   );
-  const to = config.restoreTo ?? (timeline === null || timeline.named ? undefined : "latest");
+  const to = config.restoreTo ?? defaultRestorePoint(timeline);
   const latest =
     timeline === null || to === "latest"
       ? undefined

@@ -28,6 +28,7 @@ import { startBackgroundJobs } from "./background-jobs.ts";
 import { ClientListener } from "./client-listener.ts";
 import { type Context, createContext, type StartOptions } from "./context.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
+import { LoneFounder } from "./members/lone-founder.ts";
 import { applyInitialCluster } from "./members/moved-members.ts";
 import { logClusterTime, resignLeadership, retireOnRemoval } from "./members/own-membership.ts";
 import { holdLock } from "./hold-lock.ts";
@@ -93,8 +94,13 @@ async function runStages(options: ServeOptions): Promise<RunningServer> {
   applyInitialCluster(parts, config, log);
 
   await releasePeerPort();
-  const peerPort = await openPeerPort(parts, context);
-  if (!self.joined) await confirmFirstStart(parts, isConfirmed, context);
+  const closeClients = (): void => clients.closeConnections();
+  const founder = new LoneFounder({ parts, gate, closeClients }, context);
+  const peerPort = await openPeerPort(parts, founder, context);
+  if (!self.joined) {
+    await founder.waitForCall();
+    await confirmFirstStart(parts, isConfirmed, context);
+  }
   context.signal.throwIfAborted();
 
   const ports = { gate, clients, peerPort };
@@ -110,9 +116,13 @@ async function openClientPort(context: Context): Promise<ClientPort> {
   return { gate, clients };
 }
 
-async function openPeerPort(parts: NodeComponents, context: Context): Promise<PeerPort> {
+async function openPeerPort(
+  parts: NodeComponents,
+  founder: LoneFounder,
+  context: Context,
+): Promise<PeerPort> {
   const { config, log, security } = context;
-  const peerPort = createPeerPort(parts, context);
+  const peerPort = createPeerPort(parts, founder, context);
   await listen(
     peerPort.listener,
     attachTlsOptions(config.peerListen, security.peerPort),

@@ -18,6 +18,8 @@ export class Gate {
   quarantined: string | null = null;
   /** If this node was removed from the cluster, the reason for rejecting all requests. */
   removed: string | null = null;
+  /** If another cluster has called this lone founder, the reason for rejecting all requests. */
+  disputed: string | null = null;
   /** While this node cannot reach a quorum, the reason why requests fail or time out. */
   lostQuorum: string | null = null;
   readonly health: Health = new Health(this);
@@ -59,7 +61,7 @@ export class Gate {
     if (this.#isStopping) throw new ServiceError("SHUTTING_DOWN", "this node is shutting down");
     if (this.quarantined !== null) throw new ServiceError("CORRUPT", this.quarantined);
     if (this.removed !== null) throw new ServiceError("MEMBER_REMOVED", this.removed);
-    if (this.#service !== null && this.waitsFor === null) return this.#service;
+    if (this.#service !== null && this.isStarted) return this.#service;
     throw this.notStarted();
   }
 
@@ -70,7 +72,7 @@ export class Gate {
 
   /** Whether this node has left Raft. It then has no leader, however healthy the cluster is. */
   get isRetired(): boolean {
-    return this.quarantined !== null || this.removed !== null;
+    return this.quarantined !== null || this.removed !== null || this.disputed !== null;
   }
 
   get isStopping(): boolean {
@@ -82,10 +84,11 @@ export class Gate {
   }
 
   get isStarted(): boolean {
-    return this.#service !== null && this.waitsFor === null;
+    return this.#service !== null && this.waitsFor === null && this.disputed === null;
   }
 
   get waitingMessage(): string | null {
+    if (this.disputed !== null) return this.disputed;
     return this.swapStatus ?? (this.waitsFor === null ? null : `waiting for ${this.waitsFor}`);
   }
 }

@@ -58,6 +58,8 @@ export class TestNode {
       `--peer-listen=${HOST}:${ports.peer}`,
       `--metrics-listen=${HOST}:${ports.metrics}`,
       `--initial-cluster=${members.map((member) => `${member.name}=${member.peerUrl}`).join()}`,
+      // The port may have belonged to a stopped node of another test's cluster, which still calls it.
+      "--ignore-callers=all",
       ...flags,
     ];
     this.#lines = [];

@@ -12,7 +12,7 @@ async function create(size) {
   const cluster = await Cluster.start({ size, stopped: true });
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   const folder = join(cluster.folder, "backups");
-  const settings = { "backup-to": folder, "backup-log-every": "1s", "ignore-backups": "none" };
+  const settings = { "backup-to": folder, "backup-log-every": "1s" };
   return { cluster, folder, settings };
 }
 

@@ -38,6 +38,10 @@ export type RestorePoint = { readonly revision: number } | { readonly at: Date }
 export interface ReadBackupOptions extends KeyOptions {
   /** The time or revision up to which the log archive is replayed. */
   readonly to?: RestorePoint | undefined;
+  /** Ends the replay of `latest` with the log entry at this index, which must be archived. */
+  readonly lastEntry?: number | undefined;
+  /** Whether the caller replays the whole archive of a location if `to` is omitted. */
+  readonly defaultsToLatest?: boolean;
   /** The id of the cluster to choose, if a location has backups of several. */
   readonly cluster?: string | undefined;
   /** The ids of clusters that are chosen only by the name of a backup. */

@@ -33,7 +33,8 @@ export async function replay(
   }
   try {
     const identities = identitiesOf(options);
-    return await replayLine(timeline, { time, revision }, { ...options, identities });
+    const goal = { time, revision, index: options.lastEntry ?? Number.POSITIVE_INFINITY };
+    return await replayLine(timeline, goal, { ...options, identities });
   } catch (error) {
     const mayBeTime = revision >= UNIX_SECONDS.min && revision < UNIX_SECONDS.max;
     const flag = flagOf("to", options);

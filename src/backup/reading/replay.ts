@@ -37,10 +37,11 @@ export interface Replayed extends Required<Omit<BackupContent, "close">> {
 /** The requested state precedes a timeline. */
 export class TooEarlyError extends OperatorError {}
 
-/** The requested state. The latest one has no time, and an infinite revision. */
+/** The requested state. The latest one has no time, and an infinite revision and index. */
 export interface Goal {
   readonly time: number | null;
   readonly revision: number;
+  readonly index: number;
 }
 
 export class Replay {
@@ -110,6 +111,7 @@ export class Replay {
     const since = writtenAt && Math.max(writtenAt, beginningOf(this.#timeline, store.revision));
     this.#oldest = describeState(store.revision, since);
     if (store.revision > this.#goal.revision || this.#reachOf(store) >= range.from) return null;
+    if (state.meta.index > this.#goal.index) return null;
     const outcome = await this.#advance(state, range);
     if ((this.#goal.time ?? Infinity) < beginningOf(this.#timeline, store.revision)) return null;
     if (state.mismatch === null) return this.#finish(state, outcome);
@@ -175,13 +177,14 @@ export class Replay {
   async #advance(state: State, range: LogRange): Promise<{ isReached: boolean; first: number }> {
     const { store } = state;
     let first: number | null = null;
+    const isAtGoal = () =>
+      store.revision >= this.#goal.revision || state.meta.index >= this.#goal.index;
     const isStopped = await this.#apply(state, (next) => {
       const time = store.times.clocks.after(next.time);
       if (time >= range.from) first ??= store.revision;
-      return store.revision >= this.#goal.revision || time >= range.to;
+      return isAtGoal() || time >= range.to;
     });
-    const isReached =
-      isStopped || store.revision >= this.#goal.revision || reachOf(store) >= range.to;
+    const isReached = isStopped || isAtGoal() || reachOf(store) >= range.to;
     return { isReached, first: first ?? store.revision };
   }
 
@@ -219,6 +222,8 @@ export class Replay {
     }
     if (end !== null && Number.isFinite(revision))
       throw new OperatorError(`${end}: use that revision or an earlier one${this.#hint}`);
+    if (end !== null && Number.isFinite(this.#goal.index))
+      throw new OperatorError(`${end}, before the log entry ${this.#goal.index}${this.#hint}`);
     const begun = listing.labels.at(-1)?.revision ?? 0;
     if (end !== null && begun > store.revision)
       this.#options.onWarning?.(`${end}, but an unfinished backup had begun at revision ${begun}`);

@@ -74,7 +74,8 @@ export async function selectTimeline(
       `${from} has the data of cluster ${timeline.cluster}, and this is cluster ${cluster}`,
     );
   const files = [...timeline.listing.parts, ...timeline.backups];
-  if (to === undefined && files.some(({ index }) => index > backup.index)) {
+  const skipsArchive = to === undefined && (named !== undefined || !options.defaultsToLatest);
+  if (skipsArchive && files.some(({ index }) => index > backup.index)) {
     const flag = flagOf("to", options);
     const advice = `for them, restore or undo with ${flag} latest, a time or a revision`;
     onWarning(`the log archive has later writes than ${backup.name}: ${advice}`);

@@ -13,25 +13,39 @@ import { formatTime } from "../../lib/time.nodejs.ts";
 import type { RestoreOptions } from "../../server/offline/restore.ts";
 
 const NOTES = `
-Given a directory or s3://bucket/prefix, as in --backup-to, it restores the newest backup there.
+Given a directory or s3://bucket/prefix, as in --backup-to, it restores the latest archived state.
 With --to, it replays the log archive up to the last write before that time. It follows earlier
 restores. If the location has several timelines to choose from, it prints a command for each.
-Restore every member from the same file, with the same --initial-cluster, into its own empty data
-directory. Then start them all with the same settings.
+Restore every member from the file and with the --to that the first restore prints, with the same
+--initial-cluster, into its own empty data directory. Then start them all with the same settings.
 The file may be a snapshot of etcd 3.4 to 3.7, or its member/snap/db. Keys always keep their
 revisions and versions. If the cluster was not written to after the backup, as in a move from etcd,
 --keep-revisions keeps the history too.
 
 Examples:
-  quorate restore s3://backups/prod --to latest --dry-run
+  quorate restore s3://backups/prod --dry-run
   zcat monday.backup.gz | quorate restore - --name n1 --data-dir n1
   quorate restore s3://backups/prod --to 14:05 --identity key.txt --name n1 --data-dir n1
   quorate restore etcd-snapshot.db --keep-revisions --name n1 --data-dir n1
   quorate restore monday.backup --name n1 --data-dir n1 \\
     --initial-cluster n1=http://127.0.0.1:5001,n2=http://127.0.0.1:5002,n3=http://127.0.0.1:5003`;
 
-type Flags = RestoreOptions &
-  OutputFlags & { readonly identity?: string; readonly dryRun?: boolean };
+type Flags = RestoreOptions & OutputFlags;
+type Goal = Pick<RestoreOptions, "to" | "lastEntry">;
+type GivenFlags = Omit<Flags, "to"> & {
+  readonly to?: Goal;
+  readonly identity?: string;
+  readonly dryRun?: boolean;
+};
+
+/** A log position. Unlike a revision or `latest`, it gives every member exactly the same state. */
+const ENTRY = /^entry(\d{1,15})$/;
+
+function readGoal(text: string): Goal {
+  const index = ENTRY.exec(text)?.[1];
+  if (index === undefined) return { to: readRestorePoint(text) };
+  return { to: "latest", lastEntry: Number(index) };
+}
 
 export function addRestoreCommand(program: Command): void {
   const command = program
@@ -43,14 +57,18 @@ export function addRestoreCommand(program: Command): void {
     );
   addSettings(command, ["name", "data-dir", "initial-cluster", "initial-cluster-token", "peer-url"])
     .option("--keep-revisions", "keep the backup's revision and history; restart all clients")
-    .option("--to <time|revision|latest>", "replay the log archive up to there", readRestorePoint)
+    .option(
+      "--to <time|revision|latest>",
+      "replay the log archive up to there; latest for a location",
+      readGoal,
+    )
     .option("--dry-run", "read and replay everything, but write nothing")
     .addOption(identityOption())
     .addOption(outputOption())
     .addHelpText("after", NOTES)
-    .action((from: string, given: Flags, self: Command) => {
+    .action((from: string, given: GivenFlags, self: Command) => {
       const { keepRevisions = false, to, identity, output, dryRun } = given;
-      const flags = { keepRevisions, to, identityFile: identity, output };
+      const flags = { keepRevisions, ...to, identityFile: identity, output };
       if (dryRun === true) return checkAndPrint(from, flags);
       return restoreAndPrint(from, resolveOfflineConfig(self), flags);
     });
@@ -97,6 +115,11 @@ function checkAndPrint(from: string, flags: Flags): Promise<void> {
   });
 }
 
+/** The `--to` for the other members. The latest state changes if the archive still grows. */
+function pointOf({ to = "latest" }: Flags, index: number): string {
+  return to === "latest" ? `entry${index}` : formatRestorePoint(to);
+}
+
 function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<void> {
   return runOffline(flags, async (output) => {
     // Imported here, as the other commands start faster without it.
@@ -104,7 +127,8 @@ function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<vo
     const { name, dataDir } = config;
     const restored = await withProgress(flags, (options) => restore(from, config, options));
     const { file, cluster, revision, compactRevision, keys, index, time = null } = restored;
-    const point = flags.to === undefined ? "" : ` with --to ${formatRestorePoint(flags.to)}`;
+    const to = restored.isReplayed ? pointOf(flags, index) : null;
+    const point = to === null ? "" : ` with --to ${to}`;
     output.print(
       `${dataDir} holds node ${name} of a new cluster: ` +
         `${describeState(revision, keys, time)}.\n` +
@@ -114,6 +138,7 @@ function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<vo
       {
         name,
         file,
+        ...(to !== null && { to }),
         data_dir: dataDir,
         cluster,
         revision,

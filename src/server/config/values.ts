@@ -142,7 +142,7 @@ export function formatRestorePoint(to: RestorePoint): string {
 
 export function clusterIds() {
   const read = (text: string) => (/^(all|none|(etcd-\w+-)?[\da-f]+)$/.test(text) ? text : null);
-  return list(read, "use all, none, or cluster ids as in the names of backups");
+  return list(read, "use all, none, or cluster ids as in the log or in the names of backups");
 }
 
 export function booleanValue() {

@@ -33,6 +33,8 @@ export interface RestoreResult {
   readonly keys: number;
   /** The log entry that the snapshot ends with. */
   readonly index: number;
+  /** Whether the log archive was replayed up to that entry. */
+  readonly isReplayed: boolean;
   /** When the restored revision was written, in Unix milliseconds, if that was recorded. */
   readonly time?: number | null;
 }
@@ -104,18 +106,24 @@ async function checkIsNotLate(
   );
 }
 
+/** A location is restored with its log archive, and a named backup as it is. */
+export function defaultRestorePoint(timeline: Timeline | null): "latest" | undefined {
+  return timeline === null || timeline.named ? undefined : "latest";
+}
+
 /** Reads and verifies the state that a restore would write. Rejects with OperatorError. */
 export async function readRestorable(
   from: string,
   options: RestoreOptions,
   list?: (location: string) => Promise<readonly Timeline[]>,
 ): Promise<BackupContent> {
-  const timeline = await findTimeline(from, options, list);
+  const timeline = await findTimeline(from, { ...options, defaultsToLatest: true }, list);
   if (options.to !== undefined && timeline === null && !isDirectory(from))
     throw new OperatorError(
       `${flagOf("to", options)} needs the location of --backup-to, and ${from} has no backups`,
     );
-  const content = await readSelected(from, timeline, options);
+  const to = options.to ?? defaultRestorePoint(timeline);
+  const content = await readSelected(from, timeline, { ...options, to });
   const { store, earlyEnd } = content;
   if (earlyEnd) options.onWarning?.(`${earlyEnd}: any later write is lost`);
   const time = store instanceof KvStore ? store.times.timeOf(store.revision) : null;
@@ -163,7 +171,8 @@ export async function writeRestored(
     });
   });
   const { revision, compactRevision, liveKeys: keys } = store;
-  const totals = { revision, compactRevision, keys, index: meta.index };
+  const isReplayed = content.earlyEnd !== undefined;
+  const totals = { revision, compactRevision, keys, index: meta.index, isReplayed };
   return { file, cluster: identity.cluster, ...totals, ...(time !== undefined && { time }) };
 }
 

@@ -49,6 +49,7 @@ test("the defaults configure a single node on loopback", () => {
     restoreTo: null,
     restoreIdentity: null,
     ignoreBackups: [],
+    ignoreCallers: [],
     certFile: null,
     keyFile: null,
     trustedCaFile: null,

@@ -46,8 +46,11 @@ export interface PeerServerOptions extends PeerRequestDeps {
   readonly urlsOf: (peer: NodeId) => readonly string[];
   /** The newest command format that this node can read. See FORMAT_HEADER. */
   readonly format: number;
-  /** Called when nodes of another cluster believe that this node is their member. */
-  readonly onForeignCluster: (mismatch: ClusterMismatch) => void;
+  /**
+   * Called when nodes of another cluster believe that this node is their member. `mayBeUnstarted`
+   * is false if the call shows that a running node of that cluster has made it.
+   */
+  readonly onForeignCluster: (mismatch: ClusterMismatch, mayBeUnstarted: boolean) => void;
   /** Called when a node has opened a stream. */
   readonly onStream?: (from: NodeId) => void;
   /** Called with the number of bytes that a node has sent on a stream. */
@@ -240,7 +243,7 @@ function admit(
   const sender = checkAddress(options.self, request.headers);
   if ("code" in sender) {
     const mismatch = clusterMismatchOf(options.self, request.headers);
-    if (mismatch !== null) options.onForeignCluster(mismatch);
+    if (mismatch !== null) options.onForeignCluster(mismatch, mayBeFirstStart(request));
     return sender;
   }
   const forged = checkCertificate(request.raw.socket, sender, options);
@@ -252,6 +255,13 @@ function admit(
     return sender;
   }
   return openTo === "newcomers" && !isFinal(refusal, sender) ? sender : refusal;
+}
+
+/** Before its first start, a founder only says hello. A running founder sends Raft messages too. */
+function mayBeFirstStart(request: FastifyRequest): boolean {
+  const sender = admitAnybody(request);
+  if ("code" in sender) return true;
+  return request.routeOptions.url === PEER_CALLS.hello.path && sender.epoch === 0;
 }
 
 /**

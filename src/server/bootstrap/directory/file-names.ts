@@ -12,6 +12,8 @@ export const JOIN_FILE = "joining.txt";
 export const INSECURE_FILE = "allow-insecure";
 /** Names the cluster that this one was restored from. */
 export const ORIGIN_FILE = "origin.txt";
+/** Names the other cluster that has called a lone founder as its member. */
+export const CALLER_FILE = "caller.txt";
 
 const FIXED_NAMES: ReadonlySet<string> = new Set([
   IDENTITY_FILE,
@@ -21,6 +23,7 @@ const FIXED_NAMES: ReadonlySet<string> = new Set([
   JOIN_FILE,
   INSECURE_FILE,
   ORIGIN_FILE,
+  CALLER_FILE,
 ]);
 
 /** Whether a node creates files with this name, including temporary and damaged ones. */

@@ -65,7 +65,7 @@ export const backups = {
     help:
       "Let a new cluster start although --backup-to has backups of these clusters. " +
       "Give their ids, all or none.",
-    byDefault: "all, or none with --restore-from",
+    byDefault: "none",
     parse: clusterIds(),
     unset: [],
   },

@@ -5,6 +5,7 @@ import {
   allowedHosts,
   allowedOrigins,
   clientUrls,
+  clusterIds,
   durationInUnit,
   listenAddresses,
   listenPorts,
@@ -94,6 +95,15 @@ export const membership = {
     byDefault: "none",
     parse: z.string(),
     unset: null,
+  },
+  ignoreCallers: {
+    value: "cluster,…",
+    help:
+      "Let a node that has founded a cluster alone keep serving although these other clusters " +
+      "call it as their member. Give their ids, all or none.",
+    byDefault: "none",
+    parse: clusterIds(),
+    unset: [],
   },
   maxLearners: {
     value: "count",
