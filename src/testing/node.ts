@@ -58,7 +58,7 @@ export class TestNode {
       `--peer-listen=${HOST}:${ports.peer}`,
       `--metrics-listen=${HOST}:${ports.metrics}`,
       `--initial-cluster=${members.map((member) => `${member.name}=${member.peerUrl}`).join()}`,
-      // The port may have belonged to a stopped node of another test's cluster, which still calls it.
+      // Another test's cluster may still call a stopped node that had this port and this name.
       "--ignore-callers=all",
       ...flags,
     ];

@@ -159,7 +159,7 @@ test("a lone founder that was called stays closed after a restart, and can rejoi
   expect(await get(n1, "key")).toBe("precious");
 });
 
-test("--ignore-callers keeps the founder's cluster, and is needless once the caller is gone", async () => {
+test("--ignore-callers keeps the founder's cluster, and clears the saved refusal", async () => {
   const { n1, others, id } = await split();
   for (const member of others) member.start();
   await n1.process.waitForLog(/persists across restarts/);
@@ -229,7 +229,7 @@ test("a first start waits until it can read the location, and a later start does
   await cluster.ready();
 });
 
-test("a restore has the archived writes, and its last entry gives the same state later", async () => {
+test("a restore has the archived writes, and its last entry pins that state", async () => {
   const { cluster, folder, settings } = await create(1, true);
   const [n1] = cluster.members;
   n1.start(settings);

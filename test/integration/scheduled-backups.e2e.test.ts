@@ -62,7 +62,10 @@ test("scheduled backups continue after the node that made them is killed", async
 test("a failed scheduled backup is logged and retried", async () => {
   const place = join(folder, "later");
   writeFileSync(place, "this is a file");
-  const cluster = await start({ "backup-to": place, "backup-every": "1s" }, { size: 1 });
+  const cluster = await start(
+    { "backup-to": place, "backup-every": "1s", "ignore-backups": "all" },
+    { size: 1 },
+  );
   const { process } = cluster.member("n1");
   const line = /^backup to \S+later failed: ENOTDIR.*; retrying$/;
   await until("the failure is logged", () =>

@@ -14,7 +14,7 @@ import { asAddress, isLoopback } from "../config/values.ts";
 import type { Context } from "../context.ts";
 import { leaveService, type QuarantineTarget } from "../quarantine.ts";
 
-/** A leader calls a member again within two heartbeats, and a candidate within this many timeouts. */
+/** A leader calls a member within two heartbeats, and a candidate within this many timeouts. */
 const CALL_ELECTIONS = 2;
 /** Limits the text from the file, which may be damaged. */
 const ID_CHARS_MAX = 80;

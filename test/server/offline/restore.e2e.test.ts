@@ -51,6 +51,7 @@ test("a restored member has the whole state, and belongs to a new cluster", asyn
   expect(cluster).not.toBe(clusterIdOf(MEMBERS));
   expect(restored).toEqual({
     file: backup.file,
+    isReplayed: false,
     cluster,
     revision: store.revision,
     compactRevision: 3,

@@ -1,4 +1,4 @@
-/** The revisions in the history that have deleted much data. It serves retention, and no command. */
+/** The revisions in the history that have deleted much data. No command reads this list. */
 
 export interface Deletion {
   readonly revision: number;
