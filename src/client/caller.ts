@@ -40,6 +40,7 @@ import {
 } from "./http-client.ts";
 import { mayOmitKey, withIdempotencyKey, withoutIdempotencyKey } from "./idempotency-key.ts";
 import { LinkedController } from "./linked-controller.ts";
+import { throwIfValuesOmitted } from "./omitted-values.ts";
 import { stalls } from "./progress.ts";
 import { ReadinessProbes } from "./readiness.ts";
 import { backoffMs, pauseWhileOpen, RetryBudget } from "./retries.ts";
@@ -165,7 +166,9 @@ export class Caller {
     };
     this.#budget.earn();
     try {
-      return await Promise.race([this.#sendWithRetries(pending), late.promise]);
+      const body = await Promise.race([this.#sendWithRetries(pending), late.promise]);
+      throwIfValuesOmitted(body);
+      return body;
     } finally {
       if (pending.slow.length > 0) attempts.abort();
       attempts.unlink();

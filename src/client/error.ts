@@ -3,8 +3,9 @@ import type { ErrorCode } from "./error-code.ts";
 
 /**
  * `not_applied`: the request has not taken effect and never will. `unknown`: it may take effect.
+ * `applied`: it has taken effect, but its result is incomplete.
  */
-export type Outcome = "not_applied" | "unknown";
+export type Outcome = "not_applied" | "unknown" | "applied";
 
 export interface ErrorFields {
   readonly code: ErrorCode;

@@ -12,6 +12,7 @@ import {
 import { inLane, type InternalCallOptions } from "./call.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
+import { lacksPrevious, type PutJson, valuesOmittedError } from "./omitted-values.ts";
 import { REFUSED_OPTIONS } from "./refused-names.ts";
 import {
   valueToBytes,
@@ -178,17 +179,14 @@ export async function putKey(
     headers: { ...headers, "content-type": "application/octet-stream" },
     body: valueToBytes(value),
   } as const;
-  const body = await caller.call<MetadataJson & { readonly prev?: EntryJson | null }>(
-    call,
-    options,
-  );
+  const body = await caller.call<PutJson>(call, options);
+  if (prev === true && lacksPrevious(body)) throw valuesOmittedError(body);
   const metadata = metadataFromJson(body);
   return {
     created: metadata.version === 1,
     ...metadata,
     revision: metadata.modRevision,
-    ...(options.previous === true &&
-      body.prev !== undefined && { previous: entryOrNull(body.prev) }),
+    ...(prev === true && { previous: entryOrNull(body.prev) }),
   };
 }
 

@@ -13,6 +13,7 @@ import {
   validateString,
 } from "./arguments.ts";
 import type { Caller, CallOptions } from "./caller.ts";
+import { lacksPrevious, type PutJson, valuesOmittedError } from "./omitted-values.ts";
 import { REFUSED_OPTIONS, REFUSED_TXN_FIELDS } from "./refused-names.ts";
 import { expiryFieldsOf, incrementFieldsOf, type LifeOptions } from "./single-keys.ts";
 import {
@@ -119,8 +120,17 @@ export interface TxnResult {
   readonly results: OperationResult[];
 }
 
+/** The fields of an operation in JSON that decide which values its result has. */
+interface OperationJson {
+  readonly put?: { readonly prev?: boolean };
+  readonly get?: { readonly count_only?: boolean };
+  readonly delete?: { readonly prev?: boolean };
+  readonly delete_prefix?: { readonly prefix: string; readonly prev?: boolean };
+  readonly increment?: object;
+}
+
 type ResultJson =
-  | { readonly put: MetadataJson & { readonly prev?: EntryJson } }
+  | { readonly put: PutJson }
   | {
       readonly get: {
         readonly items: readonly EntryJson[];
@@ -158,7 +168,12 @@ export async function runTxn(caller: Caller, txn: Txn, options: CallOptions): Pr
     failure: optionalList("failure", txn.failure, operationJson) ?? [],
   };
   const call = { kind: "write", method: "POST", path: "/v1/txn", json } as const;
-  const { succeeded, revision, results } = await caller.call<TxnResultJson>(call, options);
+  const response = await caller.call<TxnResultJson>(call, options);
+  const { succeeded, revision, results } = response;
+  const operations = succeeded ? json.success : json.failure;
+  if (results.some((result, at) => lacksValues(result, operations[at]))) {
+    throw valuesOmittedError(response);
+  }
   return { succeeded, revision, results: results.map(resultOf) };
 }
 
@@ -188,7 +203,7 @@ function compareJson(name: string, compare: Compare): object {
   };
 }
 
-function operationJson(name: string, operation: Operation): object {
+function operationJson(name: string, operation: Operation): OperationJson {
   validateObject(name, operation, REFUSED_TXN_FIELDS.operation);
   const kind = onlyFieldOf("an operation", operation, OPERATIONS);
   validateFields(kind, operation[kind] as object, REFUSED_TXN_FIELDS[kind]);
@@ -246,6 +261,20 @@ function valueJson({ value, encoding }: ValueEncoding & { readonly value: Value 
 
 function prev({ previous }: { readonly previous?: boolean }): object {
   return { prev: optional(validateBoolean, "previous", previous) };
+}
+
+/** Whether the counts of a result show that it lacks values that the operation has requested. */
+function lacksValues(result: ResultJson, operation: OperationJson = {}): boolean {
+  if ("put" in result) return operation.put?.prev === true && lacksPrevious(result.put);
+  if ("get" in result) {
+    const { items, count } = result.get;
+    return operation.get?.count_only !== true && count > 0 && items.length === 0;
+  }
+  if ("delete" in result) {
+    const { deleted, prev = [] } = result.delete;
+    return (operation.delete ?? operation.delete_prefix)?.prev === true && prev.length < deleted;
+  }
+  return false;
 }
 
 function resultOf(result: ResultJson): OperationResult {
