@@ -4,7 +4,7 @@ import { combineFailures } from "./call-failures.ts";
 import { recentNow } from "./clock.ts";
 import type { Wait } from "./connection-queue.ts";
 import { isTransient, QuorateError } from "./error.ts";
-import type { HttpRequest } from "./http-client.ts";
+import { connectTimeoutMs, type HttpRequest } from "./http-client.ts";
 
 /** The minimum wait for an attempt before the next. Normally that is half of the remaining time. */
 const ATTEMPT_MIN_MS = 1_000;
@@ -33,6 +33,13 @@ const WRITE_ATTEMPT_MAX_MS = WRITE_RETRY_MAX_MS / 2;
 export const WRITE_HOLD_MAX_MS = 2 * WRITE_RETRY_MAX_MS;
 /** The longest timeout that a node accepts. */
 const SERVER_TIMEOUT_MAX_MS = 60_000;
+/** The codes of a handshake that was cut short. Unlike a refused one, the next may well succeed. */
+const INTERRUPTIONS: ReadonlySet<unknown> = new Set([
+  "ECONNRESET",
+  "EPIPE",
+  "ETIMEDOUT",
+  "UND_ERR_CONNECT_TIMEOUT",
+]);
 
 /** A call that has no response yet. */
 export interface PendingCall<Body = unknown> {
@@ -80,6 +87,21 @@ export function waitOf(pending: PendingCall): Wait {
 /** Whether the attempt starts without a free connection. A suspend may have ended the call. */
 export function mayExceedLimit({ lane, endsAt }: PendingCall): boolean {
   return lane === "upkeep" && recentNow() < endsAt;
+}
+
+/**
+ * Whether a call that has reached no endpoint tries them all again after `delayMs`. It needs time to
+ * spare, because an attempt that the deadline ends has an unknown outcome.
+ */
+export function mayConnectAgain(
+  { failures, unreachable, endsAt }: PendingCall,
+  { delayMs, clientTimeoutMs }: { readonly delayMs: number; readonly clientTimeoutMs: number },
+): boolean {
+  const causes = failures
+    .slice(-unreachable.size)
+    .map(({ cause }) => cause as NodeJS.ErrnoException | undefined);
+  const neededMs = delayMs + (unreachable.size + 1) * connectTimeoutMs(clientTimeoutMs);
+  return causes.some((cause) => INTERRUPTIONS.has(cause?.code)) && recentNow() + neededMs < endsAt;
 }
 
 /** The deadline of a call after an attempt that a node may have applied at `sentAt` or later. */

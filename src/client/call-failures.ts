@@ -1,18 +1,27 @@
 /** The errors with which a call ends. */
 import type { Call } from "./call.ts";
 import type { Endpoint } from "./endpoint.ts";
-import { isTransient, type Outcome, QuorateError } from "./error.ts";
+import { type Outcome, QuorateError } from "./error.ts";
 
 /**
- * Statuses that the cluster returns before it checks the idempotency key, so an earlier attempt may
- * have been applied: authentication, permission, host name and quota errors.
+ * The refusals that the cluster stores under an idempotency key. They prove that no attempt was
+ * applied. Any other error can come from a node that has not looked at the key.
  */
-const INCONCLUSIVE_STATUSES = new Set([401, 403, 421, 507]);
+const STORED_REFUSALS: ReadonlySet<string> = new Set([
+  "KEY_NOT_FOUND",
+  "LEASE_EXISTS",
+  "LEASE_NOT_FOUND",
+  "NOT_A_NUMBER",
+  "PRECONDITION_FAILED",
+  "REVISION_COMPACTED",
+  "REVISION_IN_FUTURE",
+  "TXN_FAILED",
+  "VERSION_MISMATCH",
+]);
 
 /**
- * Combines the failures of all attempts into one error. If the last failure is transient, an
- * earlier attempt with an unknown outcome may have been applied. Most other failures are
- * definitive, because the cluster returns the same result for the same idempotency key.
+ * Combines the failures of all attempts into one error. An attempt with an unknown outcome may have
+ * been applied, unless the last failure rules that out.
  */
 export function combineFailures(
   failures: readonly QuorateError[],
@@ -20,9 +29,7 @@ export function combineFailures(
 ): QuorateError {
   const last = failures.at(-1);
   if (last === undefined) throw new TypeError("there was no failure");
-  const isInconclusive =
-    isTransient(last) || last.code === "CLOSED" || INCONCLUSIVE_STATUSES.has(last.status);
-  const isSettled = kind === "write" && !isInconclusive;
+  const isSettled = kind === "write" && STORED_REFUSALS.has(last.code);
   const decisive = isSettled ? [last] : failures;
   const isUnknown = kind !== "read" && decisive.some(({ outcome }) => outcome === "unknown");
   const { code, retryable, status, details } = last;

@@ -12,6 +12,7 @@ import {
   laneOf,
   latestRetryOf,
   latestStartOf,
+  mayConnectAgain,
   mayExceedLimit,
   type PendingCall,
   retriesEndOf,
@@ -460,12 +461,14 @@ export class Caller {
     const mayRepeat = call.kind === "once" ? isUnsent : isTransient(error);
     const isRelease = call.kind === "release";
     const isAllUnreachable = pending.unreachable.size === this.#endpoints.length;
-    if (!mayRepeat || (isAllUnreachable && !isRelease)) return false;
+    if (!mayRepeat) return false;
     // An unsent request adds no load: it needs no backoff.
     if (isUnsent && !isAllUnreachable && recentNow() < endsAt) return true;
-    pending.unreachable.clear();
     const longestMs = isRelease ? pending.timeoutMs * RELEASE_BACKOFF_SHARE : undefined;
     const ms = backoffMs(failures.length, longestMs);
+    const times = { delayMs: ms, clientTimeoutMs: this.#timeoutMs };
+    if (isAllUnreachable && !isRelease && !mayConnectAgain(pending, times)) return false;
+    pending.unreachable.clear();
     if (!this.#reserveRetry(pending, error, ms)) return false;
     await pauseWhileOpen(ms, this.#closing.signal, signal);
     // After a suspend, the cluster may have forgotten the idempotency key.

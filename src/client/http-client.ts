@@ -5,7 +5,13 @@
  * of the path. Connections are pooled, and idle ones do not keep the process alive.
  */
 import { scheduler } from "node:timers/promises";
-import type { buildConnector, Dispatcher } from "undici";
+import type { Dispatcher } from "undici";
+import {
+  type Connector,
+  connectorWithTimeout,
+  isConnectError,
+  withMarkedErrors,
+} from "./connector.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { badResponseError, parseError, QuorateError } from "./error.ts";
 import { secureContextOf, type TlsOptions } from "./tls-options.ts";
@@ -74,9 +80,10 @@ export class HttpClient {
   /** Throws TypeError if the TLS options are invalid. */
   constructor(tls: TlsOptions = {}, timeoutMs = 0, { connector, interceptor }: AgentOptions = {}) {
     const secureContext = secureContextOf(tls);
-    const timeout = connectTimeoutMs(timeoutMs);
-    const defaults = { timeout, ...(secureContext !== null && { secureContext }) };
-    const connect = (connector as buildConnector.connector | undefined) ?? defaults;
+    const connect = withMarkedErrors(
+      (connector as Connector | undefined) ??
+        connectorWithTimeout(connectTimeoutMs(timeoutMs), secureContext),
+    );
     // HTTP/1.1 costs a node less CPU than HTTP/2 for its HTTP API.
     this.#agent = createAgent({ connect, headersTimeout: 0, allowH2: false }, interceptor);
     this.#agent.once("connect", () => {
@@ -206,11 +213,16 @@ function asQuorateError({ url }: Endpoint, thrown: unknown, signal: AbortSignal)
   if (signal.aborted) return signal.reason;
   // In Jest, the errors of Node.js come from another realm, so `instanceof Error` is false.
   const error = thrown as Error;
+  if (!isConnectError(error)) {
+    const facts = { code: "NO_ANSWER", outcome: "unknown", retryable: true, cause: error } as const;
+    // The message of an OpenSSL error has several lines, but its reason has one.
+    const { reason = error.message } = error as { readonly reason?: string };
+    return new QuorateError(`${url}: ${reason}`, facts);
+  }
   const problem = tlsProblem(error);
-  const isUnsent = problem !== null || isConnectError(error);
   return new QuorateError(`${url}: ${connectionProblem(error)}`, {
-    code: isUnsent ? "UNREACHABLE" : "NO_ANSWER",
-    outcome: isUnsent ? "not_applied" : "unknown",
+    code: "UNREACHABLE",
+    outcome: "not_applied",
     retryable: problem === null,
     ...(problem !== null && { details: { tls: (error as NodeJS.ErrnoException).code } }),
     cause: error,
@@ -220,13 +232,6 @@ function asQuorateError({ url }: Endpoint, thrown: unknown, signal: AbortSignal)
 /** A name with several addresses fails with an error for each. */
 function isAggregate(error: Error): error is Error & { readonly errors: readonly Error[] } {
   return error.name === "AggregateError";
-}
-
-/** Whether no connection was made. */
-function isConnectError(error: Error): boolean {
-  if (isAggregate(error)) return error.errors.every(isConnectError);
-  const { code, syscall } = error as NodeJS.ErrnoException;
-  return syscall === "connect" || syscall === "getaddrinfo" || code === "UND_ERR_CONNECT_TIMEOUT";
 }
 
 /** Describes why a connection has failed. */
