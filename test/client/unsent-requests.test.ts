@@ -49,7 +49,8 @@ async function listen(accept: (socket: Socket, count: number) => void): Promise<
 
 /** Completes the handshake, and calls `onRequest` with the encrypted socket. */
 function shakeHands(socket: Socket, onRequest = (secure: Socket) => secure.end(RESPONSE)): void {
-  const server = createTlsServer(identity, (secure) => {
+  // With TLS 1.2, plain text causes the same error during and after the handshake.
+  const server = createTlsServer({ ...identity, maxVersion: "TLSv1.2" }, (secure) => {
     secure.on("error", () => secure.destroy());
     secure.once("data", () => onRequest(secure));
   });
