@@ -2,9 +2,7 @@
  * Validates the arguments of public methods. Each function throws a TypeError that names the
  * argument. None uses `instanceof`, which fails for values from another realm, as in Jest.
  */
-
-/** The names that a method refuses, each with the advice for the caller. */
-export type RefusedNames = ReadonlyMap<string, string>;
+import type { Fields } from "./fields.ts";
 
 const TIMEOUT_MAX_MS = 300_000;
 /** The shortest time to live that the servers accept. */
@@ -42,35 +40,21 @@ export function optional<Value, Result>(
 }
 
 /** Accepts an instance of any class that can hold fields, such as an AbortController. */
-export function validateObject<T extends object>(
-  name: string,
-  value: T,
-  refused?: RefusedNames,
-): T {
+export function validateObject<T extends object>(name: string, value: T, fields?: Fields): T {
   const isObject = typeof value === "object" && value !== null && !(Symbol.iterator in value);
   if (!isObject || VALUE_CLASSES.has(classOf(value))) throw wrongType(name, "an object", value);
-  if (refused !== undefined) refuseNames(value, refused);
+  fields?.check(name, value);
   return value;
 }
 
-function refuseNames(object: object, refused: RefusedNames): void {
-  const fields = object as Readonly<Record<string, unknown>>;
-  for (const [name, value] of Object.entries(fields)) {
-    const advice = refused.get(name);
-    if (advice === undefined || value === undefined) continue;
-    // If the advice names a field that is set too, nothing is lost.
-    if (fields[advice] === undefined)
-      throw new TypeError(`${name} would be ignored: use ${advice}`);
-  }
-}
-
-/** Validates an options object and its signal. */
-export function validateOptions(
-  options: { readonly signal?: AbortSignal | undefined },
-  refused?: RefusedNames,
-): void {
-  validateObject("options", options, refused);
+/** Validates an options object and its signal. A public method also passes its known fields. */
+export function validateOptions<Options extends { readonly signal?: AbortSignal | undefined }>(
+  options: Options,
+  fields?: Fields,
+): Options {
+  validateObject("options", options, fields);
   optional(validateSignal, "signal", options.signal);
+  return options;
 }
 
 export function validateTimeout(name: string, ms: number): number {

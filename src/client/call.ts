@@ -10,6 +10,9 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** A method without options refuses any, so that it does not drop a signal or an expiry. */
+export type NoOptions = Readonly<Record<string, never>>;
+
 /**
  * Each lane has its own connections, so a call waits only for calls of the same lane.
  *

@@ -1,11 +1,13 @@
 /** `QuorateClient`, the entry point of the client library. */
-import { validateInteger, validateObject, wrongType } from "./arguments.ts";
+import { validateInteger, validateObject, validateOptions, wrongType } from "./arguments.ts";
+import type { NoOptions } from "./call.ts";
 import { Caller, type CallOptions } from "./caller.ts";
 import { type Credentials, validateIdentity } from "./endpoint.ts";
 import { Cluster } from "./cluster.ts";
 import { Election } from "./election.ts";
 import { badResponseError } from "./error.ts";
 import { type Entries, type Followed, followKey, followPrefix } from "./follow.ts";
+import { OPTIONS } from "./known-fields.ts";
 import { Leases } from "./leases.ts";
 import {
   type CountOptions,
@@ -109,7 +111,7 @@ export class QuorateClient {
 
   /** Connects lazily. Throws TypeError if an endpoint is not a URL, or a certificate is not PEM. */
   constructor(options: ClientOptions) {
-    const { timeoutMs = TIMEOUT_DEFAULT_MS } = validateObject("options", options);
+    const { timeoutMs = TIMEOUT_DEFAULT_MS } = validateObject("options", options, OPTIONS.client);
     const { token, user, password, ...others } = options;
     const identity = validateIdentity({ token, user, password });
     this.#caller = new Caller({ ...others, ...identity, timeoutMs });
@@ -173,7 +175,7 @@ export class QuorateClient {
 
   /** Returns one page of keys in byte order. */
   async list(options: ListOptions = {}): Promise<Page> {
-    return listPage(this.#caller, options);
+    return listPage(this.#caller, validateOptions(options, OPTIONS.list));
   }
 
   /** Counts the keys in a range, or all keys. */
@@ -183,14 +185,14 @@ export class QuorateClient {
 
   /** Iterates over the keys in a range at one revision. Pages are fetched on demand. */
   listAll(options: ListAllOptions = {}): AsyncIterableIterator<Entry> {
-    return listAll(this.#caller, options);
+    return listAll(this.#caller, validateOptions(options, OPTIONS.listAll));
   }
 
   /**
    * Atomically runs the `success` operations if all comparisons hold, or else the `failure` ones.
    */
   async txn(txn: Txn, options: CallOptions = {}): Promise<TxnResult> {
-    return runTxn(this.#caller, txn, options);
+    return runTxn(this.#caller, txn, validateOptions(options, OPTIONS.txn));
   }
 
   /**
@@ -198,21 +200,24 @@ export class QuorateClient {
    * client does not read ahead, so a slow consumer does not increase memory use.
    */
   watch(options: WatchOptions): AsyncIterableIterator<WatchEvent> {
-    return watch(this.#caller, options);
+    return watch(this.#caller, validateOptions(options, OPTIONS.watch));
   }
 
   /** Keeps an up-to-date local copy of a key's value, which is null if the key does not exist. */
-  async follow(key: string): Promise<Followed<string | null>> {
+  async follow(key: string, options: NoOptions = {}): Promise<Followed<string | null>> {
+    validateOptions(options, OPTIONS.none);
     return followKey(this.#caller, key);
   }
 
   /** Keeps an up-to-date local copy of all keys with a prefix. */
-  async followPrefix(prefix: string): Promise<Followed<Entries>> {
+  async followPrefix(prefix: string, options: NoOptions = {}): Promise<Followed<Entries>> {
+    validateOptions(options, OPTIONS.none);
     return followPrefix(this.#caller, prefix);
   }
 
   /** Returns the leader election with this name. */
-  election(name: string): Election {
+  election(name: string, options: NoOptions = {}): Election {
+    validateOptions(options, OPTIONS.none);
     return new Election(this.#caller, name);
   }
 
@@ -245,6 +250,7 @@ export class QuorateClient {
    * response to start. Read the bytes to the end, or cancel with `return` or the signal.
    */
   async backup(options: CallOptions = {}): Promise<Backup> {
+    validateOptions(options, OPTIONS.call);
     const request = { method: "GET", path: "/v1/admin/backup" } as const;
     const { headers, chunks } = await this.#caller.open(request, options);
     const revision = Number(headers["quorate-revision"]);
@@ -259,6 +265,7 @@ export class QuorateClient {
    * Discards the history before a revision. Rejects with REVISION_COMPACTED if already discarded.
    */
   async compact(revision: number, options: CallOptions = {}): Promise<CompactResult> {
+    validateOptions(options, OPTIONS.call);
     const json = { revision: validateInteger("revision", revision, 1) };
     const call = { kind: "write", method: "POST", path: "/v1/admin/compact", json } as const;
     return toCamelCaseKeys(await this.#caller.call<object>(call, options)) as CompactResult;
@@ -271,17 +278,17 @@ export class QuorateClient {
 
   /** Returns the busiest prefixes or clients of the last minute. */
   async top(by: "prefix" | "client", options: CallOptions = {}): Promise<Top> {
-    return topOf(this.#caller, by, options);
+    return topOf(this.#caller, by, validateOptions(options, OPTIONS.call));
   }
 
   /** Returns the status or the error of each endpoint. */
   async status(options: CallOptions = {}): Promise<EndpointStatus[]> {
-    return statusOfAll(this.#caller, options);
+    return statusOfAll(this.#caller, validateOptions(options, OPTIONS.call));
   }
 
   /** The status of one node. */
   async statusOf(endpoint: string, options: CallOptions = {}): Promise<NodeStatus> {
-    return statusOf(this.#caller, endpoint, options);
+    return statusOf(this.#caller, endpoint, validateOptions(options, OPTIONS.call));
   }
 
   /**

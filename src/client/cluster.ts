@@ -1,9 +1,17 @@
 /** Reads and changes the membership and leadership of a cluster. */
-import { oneOf, optional, optionalList, validateKey, validateObject } from "./arguments.ts";
+import {
+  oneOf,
+  optional,
+  optionalList,
+  validateKey,
+  validateObject,
+  validateOptions,
+} from "./arguments.ts";
 import { inLane } from "./call.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 import type { HttpRequest } from "./http-client.ts";
+import { ADMIN_FIELDS, OPTIONS } from "./known-fields.ts";
 import { toCamelCaseKeys } from "./status.ts";
 
 /** A member, as seen by the responding node. */
@@ -90,6 +98,7 @@ export class Cluster {
 
   /** Returns the leader's view of the cluster, or another node's if the leader is unreachable. */
   async status(options: CallOptions = {}): Promise<ClusterStatus> {
+    validateOptions(options, OPTIONS.call);
     const path = "/v1/cluster";
     const call = { kind: "read", method: "GET", path } as const;
     const found = parseStatus(await this.#caller.call(call, inLane("local", options)));
@@ -132,31 +141,38 @@ export class Cluster {
 
   /** Makes several changes in one step, such as the replacement of a member. */
   async change(changes: MemberChanges, options: CallOptions = {}): Promise<ClusterStatus> {
-    const { add, promote, demote, remove, move } = validateObject("the changes", changes);
+    const { add, promote, demote, remove, move } = validateObject(
+      "the changes",
+      changes,
+      ADMIN_FIELDS.changes,
+    );
     const json = {
       add: optionalList("add", add, memberJson),
       promote: optionalList("promote", promote, validateKey),
       demote: optionalList("demote", demote, validateKey),
       remove: optionalList("remove", remove, validateKey),
-      move: optionalList("move", move, memberJson),
+      move: optionalList("move", move, movedMemberJson),
     };
     return this.#change({ method: "PATCH", path: MEMBERS, json }, options);
   }
 
   /** The current leader. */
   async leader(options: CallOptions = {}): Promise<LeaderStatus> {
+    validateOptions(options, OPTIONS.call);
     const call = { kind: "read", method: "GET", path: LEADER } as const;
     return toCamelCaseKeys(await this.#caller.call<object>(call, options)) as LeaderStatus;
   }
 
   /** Transfers leadership to `target` or, without one, to the most up-to-date follower. */
   async transfer(target?: string, options: CallOptions = {}): Promise<LeaderStatus> {
+    validateOptions(options, OPTIONS.call);
     const json = { target: optional(validateKey, "the target", target) };
     const call = { kind: "idempotent", method: "POST", path: LEADER, json } as const;
     return toCamelCaseKeys(await this.#caller.call<object>(call, options)) as LeaderStatus;
   }
 
   async #change(change: HttpRequest, options: CallOptions): Promise<ClusterStatus> {
+    validateOptions(options, OPTIONS.call);
     return parseStatus(await this.#caller.call({ kind: "idempotent", ...change }, options));
   }
 }
@@ -166,12 +182,17 @@ function parseStatus(body: object): ClusterStatus {
 }
 
 function memberJson(argument: string, member: NewMember): object {
-  const { name, peerUrl, role } = validateObject(argument, member);
+  const { name, peerUrl, role } = validateObject(argument, member, ADMIN_FIELDS.member);
   return {
     name: validateKey("name", name),
     peer_url: validateKey("peerUrl", peerUrl),
     role: optional(validateRole, "role", role),
   };
+}
+
+function movedMemberJson(argument: string, member: Omit<NewMember, "role">): object {
+  const { name, peerUrl } = validateObject(argument, member, ADMIN_FIELDS.movedMember);
+  return memberJson(argument, { name, peerUrl });
 }
 
 function pathOf(name: string): string {

@@ -1,7 +1,9 @@
 /** Leader election among client processes. The leader holds the lock with the election's name. */
 import { validateKey, validateOptions, validateString } from "./arguments.ts";
+import type { NoOptions } from "./call.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { follow, type Followed } from "./follow.ts";
+import { OPTIONS } from "./known-fields.ts";
 import { type Leader, leaderView } from "./leader-view.ts";
 import { acquireLock } from "./lock-acquisition.ts";
 import { type Guard, type Lock, lockQueuePrefix } from "./locks.ts";
@@ -63,10 +65,10 @@ export class Election {
    * with QuorateError on a permanent error, or if this client has never reached a node.
    */
   async campaign(candidate: string, options: CampaignOptions = {}): Promise<Leadership> {
-    validateOptions(options);
+    validateOptions(options, OPTIONS.campaign);
     const lock = await acquireLock(this.#caller, this.name, {
-      ...options,
-      signal: options.signal, // A spread omits a getter, such as that of an AbortController.
+      ttlMs: options.ttlMs,
+      signal: options.signal,
       owner: validateString("the candidate", candidate),
       waitMs: Number.POSITIVE_INFINITY,
     });
@@ -74,7 +76,8 @@ export class Election {
   }
 
   /** Tracks the current leader. The value is null while there is none. */
-  async observe(): Promise<Followed<Leader | null>> {
+  async observe(options: NoOptions = {}): Promise<Followed<Leader | null>> {
+    validateOptions(options, OPTIONS.none);
     const prefix = lockQueuePrefix(this.name);
     return follow(this.#caller, { prefix }, leaderView(this.#caller, prefix));
   }

@@ -1,10 +1,11 @@
 /** Leases. Keys that are attached to a lease are deleted when it expires. */
 import { scheduler } from "node:timers/promises";
-import { ttlToSeconds, validateSignal } from "./arguments.ts";
-import { inLane } from "./call.ts";
+import { ttlToSeconds, validateOptions, validateSignal } from "./arguments.ts";
+import { inLane, type InternalCallOptions } from "./call.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { now } from "./clock.ts";
 import { QuorateError } from "./error.ts";
+import { OPTIONS } from "./known-fields.ts";
 import { listPaginated } from "./lists.ts";
 import { keepRenewed, guaranteedValidUntil } from "./renewal.ts";
 import { validateLeaseId } from "./values.ts";
@@ -52,6 +53,10 @@ export class Lease {
 
   /** Restarts the TTL. Rejects with LEASE_NOT_FOUND if the lease has ended. */
   async renew(options: CallOptions = {}): Promise<LeaseState> {
+    return this.#renew(validateOptions(options, OPTIONS.call));
+  }
+
+  async #renew(options: InternalCallOptions): Promise<LeaseState> {
     const startedAt = now();
     const call = { kind: "idempotent", method: "PUT", path: pathOf(this.id) } as const;
     const json = await this.#caller.call<LeaseJson>(call, inLane("upkeep", options));
@@ -71,7 +76,7 @@ export class Lease {
     let until = guaranteedValidUntil(lifetime);
     try {
       await keepRenewed(lifetime, {
-        renew: (options) => this.renew(options),
+        renew: (options) => this.#renew(options),
         onRenewed: (startedAt) => (until = guaranteedValidUntil({ ...lifetime, startedAt })),
         isDue: this.#startedAt === null,
         signal,
@@ -94,6 +99,7 @@ export class Lease {
 
   /** Revokes the lease and deletes its keys. Rejects with LEASE_NOT_FOUND if it has ended. */
   async revoke(options: CallOptions = {}): Promise<{ deleted: number; revision: number }> {
+    validateOptions(options, OPTIONS.call);
     const call = { kind: "write", method: "DELETE", path: pathOf(this.id) } as const;
     type Revoked = { readonly deleted: number; readonly revision: number };
     const { deleted, revision } = await this.#caller.call<Revoked>(call, inLane("upkeep", options));
@@ -102,6 +108,7 @@ export class Lease {
 
   /** Returns the lease's state and keys. Rejects with LEASE_NOT_FOUND if it has ended. */
   async get(options: CallOptions = {}): Promise<LeaseKeys> {
+    validateOptions(options, OPTIONS.call);
     const keys: string[] = [];
     for (let next = ""; ; ) {
       const path = `${pathOf(this.id)}?keys=true${next}`;
@@ -124,6 +131,7 @@ export class Leases {
 
   /** Grants a new lease, which expires after `ttlMs` unless it is renewed. */
   async grant(ttlMs: number, options: CallOptions = {}): Promise<Lease> {
+    validateOptions(options, OPTIONS.call);
     const startedAt = now();
     const json = { ttl: ttlToSeconds("ttlMs", ttlMs) };
     const call = { kind: "write", method: "POST", path: "/v1/leases", json } as const;
@@ -138,6 +146,7 @@ export class Leases {
 
   /** Looks up an existing lease by ID. Rejects with LEASE_NOT_FOUND if it has ended. */
   async find(id: number | string, options: CallOptions = {}): Promise<Lease> {
+    validateOptions(options, OPTIONS.call);
     const call = { kind: "read", method: "GET", path: pathOf(validateLeaseId("id", id)) } as const;
     const found = await this.#caller.call<LeaseJson>(call, options);
     return new Lease(this.#caller, { id: found.id, ttlMs: found.ttl_ms, startedAt: null });

@@ -10,6 +10,7 @@ import {
   validateString,
 } from "./arguments.ts";
 import type { Caller, CallOptions } from "./caller.ts";
+import { OPTIONS } from "./known-fields.ts";
 import { readCall, readQuery, type ReadOptions } from "./single-keys.ts";
 import {
   type Entry,
@@ -84,6 +85,7 @@ export async function listPage(caller: Caller, options: ListOptions): Promise<Pa
 }
 
 export async function countKeys(caller: Caller, options: CountOptions): Promise<number> {
+  validateOptions(options, OPTIONS.count);
   return (await readRange(caller, options, { count_only: true })).count;
 }
 
@@ -103,6 +105,7 @@ export async function* listPaginated<Json, Item>(
   { path, read }: { readonly path: string; readonly read: (json: Json) => Item },
   options: CallOptions,
 ): AsyncGenerator<Item, void, void> {
+  validateOptions(options, OPTIONS.call);
   const items = itemsOf((cursor) => {
     const query = buildQueryString({ limit: PAGE_MAX, cursor });
     const call = { kind: "read", method: "GET", path: `${path}${query}` } as const;
@@ -130,6 +133,7 @@ export async function getMany(
   keys: readonly string[],
   options: ReadOptions,
 ): Promise<(Entry | null)[]> {
+  validateOptions(options, OPTIONS.read);
   const path = `/v1/batch/get${buildQueryString(readQuery(options))}`;
   const json = { keys: validateList("keys", keys, validateKey) };
   const call = { kind: "read", method: "POST", path, json } as const;

@@ -16,8 +16,8 @@ import type { Caller, CallOptions } from "./caller.ts";
 import { evenIfClosed } from "./cleanup.ts";
 import { now } from "./clock.ts";
 import { isTransient, QuorateError } from "./error.ts";
+import { OPTIONS } from "./known-fields.ts";
 import { Lock, type LockJson, type LockOptions, lockQueuePrefix, renewLock } from "./locks.ts";
-import { REFUSED_OPTIONS } from "./refused-names.ts";
 import { nextRenewalTime } from "./renewal.ts";
 import { backoffMs, pauseWhileOpen } from "./retries.ts";
 import { runTxn } from "./txn.ts";
@@ -38,7 +38,7 @@ export async function acquireLock(
   name: string,
   options: LockOptions,
 ): Promise<Lock> {
-  validateOptions(options, REFUSED_OPTIONS.expiring);
+  validateOptions(options, OPTIONS.lock);
   const { owner, ttlMs = TTL_DEFAULT_MS, waitMs = 0, signal } = options;
   validateKey("the name of a lock", name);
   ttlToSeconds("ttlMs", ttlMs);

@@ -4,12 +4,13 @@
  * If a lock cannot be renewed, its signal aborts before another client gets the lock. Requests that
  * the holder has sent may still arrive later: only writes that compare the token are safe.
  */
-import { optional, validateTimeout } from "./arguments.ts";
+import { optional, validateOptions, validateTimeout } from "./arguments.ts";
 import { inLane } from "./call.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { evenIfClosed } from "./cleanup.ts";
 import { now, sleepUntil } from "./clock.ts";
 import { QuorateError } from "./error.ts";
+import { OPTIONS } from "./known-fields.ts";
 import { LinkedController } from "./linked-controller.ts";
 import { listPaginated } from "./lists.ts";
 import { keepRenewed, type Lifetime, guaranteedValidUntil } from "./renewal.ts";
@@ -118,7 +119,7 @@ export class Lock {
    * lock, such a failure is ignored.
    */
   async release(options: CallOptions = {}): Promise<void> {
-    const upkeep = inLane("upkeep", options);
+    const upkeep = inLane("upkeep", validateOptions(options, OPTIONS.call));
     const timeoutMs = optional(validateTimeout, "timeoutMs", options.timeoutMs);
     if (this.#isReleased) return;
     this.#ended.abort();

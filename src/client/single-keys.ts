@@ -12,8 +12,8 @@ import {
 import { inLane, type InternalCallOptions } from "./call.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
+import { OPTIONS } from "./known-fields.ts";
 import { lacksPrevious, type PutJson, valuesOmittedError } from "./omitted-values.ts";
-import { REFUSED_OPTIONS } from "./refused-names.ts";
 import {
   valueToBytes,
   type Entry,
@@ -51,12 +51,12 @@ export interface ReadOptions extends CallOptions {
   readonly at?: Date | string | undefined;
 }
 
-/** Conditions of a write. All must hold, or nothing is changed. */
+/** Conditions of a write. All must hold, or nothing is changed. Undefined is a TypeError. */
 export interface WriteConditions {
   /** The required version, or 0 if the key must not exist. Fails with VERSION_MISMATCH. */
-  readonly ifVersion?: number | undefined;
-  /** The required mod revision. Fails with PRECONDITION_FAILED. */
-  readonly ifRevision?: number | undefined;
+  readonly ifVersion?: number;
+  /** The required mod revision, or 0 if the key must not exist. Fails with PRECONDITION_FAILED. */
+  readonly ifRevision?: number;
 }
 
 /** The expiry of a key. Set at most one option. By default, a key does not expire. */
@@ -105,9 +105,8 @@ export interface IncrementResult {
 
 const validateConsistency = oneOf("linearizable", "lease", "stale");
 
-/** Validates the options, and returns the query parameters that all reads have. */
+/** Validates the values of the options, and returns the query parameters that all reads have. */
 export function readQuery(options: ReadOptions) {
-  validateOptions(options, REFUSED_OPTIONS.read);
   const { consistency, maxStaleMs } = options;
   optional(durationToSeconds, "maxStaleMs", maxStaleMs);
   return {
@@ -130,6 +129,7 @@ export async function getKey(
   key: string,
   options: ReadOptions,
 ): Promise<Entry | null> {
+  validateOptions(options, OPTIONS.read);
   const path = `${keyPath("kv", key)}${buildQueryString(readQuery(options))}`;
   try {
     return entryFromJson(
@@ -168,7 +168,7 @@ export async function putKey(
   { key, value }: { readonly key: string; readonly value: Value },
   options: PutOptions,
 ): Promise<PutResult> {
-  validateOptions(options, REFUSED_OPTIONS.put);
+  validateOptions(options, OPTIONS.put);
   const { version, headers } = conditionsOf(options);
   const prev = optional(validateBoolean, "previous", options.previous);
   const query = buildQueryString({ version, ...expiryFieldsOf(options), prev });
@@ -195,7 +195,7 @@ export async function deleteKey(
   key: string,
   options: DeleteOptions,
 ): Promise<DeleteResult> {
-  validateOptions(options, REFUSED_OPTIONS.delete);
+  validateOptions(options, OPTIONS.delete);
   const { version, headers } = conditionsOf(options);
   const path = `${keyPath("kv", key)}${buildQueryString({ version })}`;
   const call = { kind: "write", method: "DELETE", path, headers } as const;
@@ -208,13 +208,13 @@ export async function deletePrefix(
   prefix: string,
   options: CallOptions,
 ): Promise<DeleteResult> {
-  validateOptions(options, REFUSED_OPTIONS.deletePrefix);
+  validateOptions(options, OPTIONS.deletePrefix);
   if (prefix === "") throw new TypeError("an empty prefix matches all keys: use deleteAll");
   return deleteRange(caller, { prefix: validateString("prefix", prefix) }, options);
 }
 
 export async function deleteAll(caller: Caller, options: CallOptions): Promise<DeleteResult> {
-  validateOptions(options, REFUSED_OPTIONS.deleteAll);
+  validateOptions(options, OPTIONS.deleteAll);
   return deleteRange(caller, { all: true }, options);
 }
 
@@ -234,7 +234,7 @@ export async function incrementKey(
   { key, by }: { readonly key: string; readonly by: number },
   options: IncrementOptions,
 ): Promise<IncrementResult> {
-  validateOptions(options, REFUSED_OPTIONS.increment);
+  validateOptions(options, OPTIONS.increment);
   const json = incrementFieldsOf(by, options.initial);
   const path = `${keyPath("kv", key)}/increment`;
   const call = { kind: "write", method: "POST", path, json } as const;
@@ -261,8 +261,9 @@ export function expiryFieldsOf({ ttlMs, keepTtl, lease }: LifeOptions) {
 
 function conditionsOf({ ifVersion, ifRevision }: WriteConditions) {
   const version = optionalInteger("ifVersion", ifVersion);
-  const revision = optionalInteger("ifRevision", ifRevision, 1);
+  const revision = optionalInteger("ifRevision", ifRevision);
   const headers: Record<string, string> = {};
-  if (revision !== undefined) headers["if-match"] = `"${revision}"`;
+  if (revision === 0) headers["if-none-match"] = "*";
+  else if (revision !== undefined) headers["if-match"] = `"${revision}"`;
   return { version, headers };
 }

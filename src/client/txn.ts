@@ -1,20 +1,19 @@
 /** Transactions: comparisons and operations that run atomically at one revision. */
+import { Buffer, isUtf8 } from "node:buffer";
 import {
   oneOf,
   onlyFieldOf,
   optional,
   optionalInteger,
   optionalList,
-  type RefusedNames,
   validateBoolean,
   validateKey,
   validateObject,
-  validateOptions,
   validateString,
 } from "./arguments.ts";
 import type { Caller, CallOptions } from "./caller.ts";
+import { TXN_FIELDS } from "./known-fields.ts";
 import { lacksPrevious, type PutJson, valuesOmittedError } from "./omitted-values.ts";
-import { REFUSED_OPTIONS, REFUSED_TXN_FIELDS } from "./refused-names.ts";
 import { expiryFieldsOf, incrementFieldsOf, type LifeOptions } from "./single-keys.ts";
 import {
   type Entry,
@@ -30,10 +29,10 @@ import {
   valueToJson,
 } from "./values.ts";
 
-/** An object with exactly one of these fields. */
-type OneOf<Fields> = {
+/** An object with exactly one of these fields. The others are absent, or of the type `Others`. */
+type OneOf<Fields, Others = undefined> = {
   [Name in keyof Fields]: Pick<Fields, Name> & {
-    readonly [Other in Exclude<keyof Fields, Name>]?: undefined;
+    readonly [Other in Exclude<keyof Fields, Name>]?: Others;
   };
 }[keyof Fields];
 
@@ -63,8 +62,8 @@ interface Conditions {
 /** One condition on a key. A key that does not exist has version 0 and revisions 0. */
 export type Compare = KeyFields &
   ValueEncoding &
-  OneOf<Conditions> &
-  ({ readonly op?: "=" } | { readonly op?: Relation; readonly exists?: undefined });
+  OneOf<Conditions, never> &
+  ({ readonly op?: "=" } | { readonly op?: Relation; readonly exists?: never });
 
 export interface PutOperation extends KeyFields, ValueEncoding, LifeOptions {
   readonly value: Value;
@@ -86,11 +85,11 @@ export type GetOperation = (
 interface Operations {
   readonly put: PutOperation;
   readonly get: GetOperation;
-  readonly delete: KeyFields & { readonly previous?: boolean; readonly prefix?: undefined };
+  readonly delete: KeyFields & { readonly previous?: boolean; readonly prefix?: never };
   readonly deletePrefix: {
     readonly prefix: string;
     readonly previous?: boolean;
-    readonly key?: undefined;
+    readonly key?: never;
   };
   readonly increment: KeyFields & { readonly by?: number; readonly initial?: number };
 }
@@ -122,10 +121,10 @@ export interface TxnResult {
 
 /** The fields of an operation in JSON that decide which values its result has. */
 interface OperationJson {
-  readonly put?: { readonly prev?: boolean };
+  readonly put?: { readonly prev?: boolean | undefined };
   readonly get?: { readonly count_only?: boolean };
-  readonly delete?: { readonly prev?: boolean };
-  readonly delete_prefix?: { readonly prefix: string; readonly prev?: boolean };
+  readonly delete?: { readonly prev?: boolean | undefined };
+  readonly delete_prefix?: { readonly prefix: string; readonly prev?: boolean | undefined };
   readonly increment?: object;
 }
 
@@ -147,7 +146,6 @@ interface TxnResultJson {
   readonly results: readonly ResultJson[];
 }
 
-const TXN_FIELDS: readonly string[] = ["compare", "success", "failure"];
 const CONDITIONS = [
   "version",
   "modRevision",
@@ -160,8 +158,7 @@ const OPERATIONS = ["put", "get", "delete", "deletePrefix", "increment"] as cons
 const validateRelation = oneOf<Relation>("=", "!=", "<", ">");
 
 export async function runTxn(caller: Caller, txn: Txn, options: CallOptions): Promise<TxnResult> {
-  validateOptions(options, REFUSED_OPTIONS.txn);
-  refuseOtherParts(validateObject("a transaction", txn, REFUSED_TXN_FIELDS.txn));
+  validateObject("a transaction", txn, TXN_FIELDS.txn);
   const json = {
     compare: optionalList("compare", txn.compare, compareJson) ?? [],
     success: optionalList("success", txn.success, operationJson) ?? [],
@@ -177,20 +174,13 @@ export async function runTxn(caller: Caller, txn: Txn, options: CallOptions): Pr
   return { succeeded, revision, results: results.map(resultOf) };
 }
 
-/** Comparisons and operations under another name would be dropped. */
-function refuseOtherParts(txn: Txn): void {
-  const isPart = (item: unknown): boolean =>
-    ["key", ...OPERATIONS].some((field) => Object.hasOwn(Object(item) as object, field));
-  for (const [name, value] of Object.entries(txn)) {
-    if (TXN_FIELDS.includes(name) || ![value].flat().some(isPart)) continue;
-    throw new TypeError(`${name} would be ignored: use compare, success or failure`);
-  }
-}
-
 function compareJson(name: string, compare: Compare): object {
-  validateObject(name, compare, REFUSED_TXN_FIELDS.comparison);
+  validateObject(name, compare, TXN_FIELDS.comparison);
   onlyFieldOf("a comparison", compare, CONDITIONS);
   const { op, version, modRevision, createRevision, lease, value, encoding, exists } = compare;
+  if (value === undefined && encoding === "base64") {
+    throw new TypeError("encoding applies only to a value: use keyEncoding for the key");
+  }
   return {
     ...keyJson(compare),
     op: optional(validateRelation, "op", op),
@@ -204,11 +194,11 @@ function compareJson(name: string, compare: Compare): object {
 }
 
 function operationJson(name: string, operation: Operation): OperationJson {
-  validateObject(name, operation, REFUSED_TXN_FIELDS.operation);
+  validateObject(name, operation, TXN_FIELDS.operation);
   const kind = onlyFieldOf("an operation", operation, OPERATIONS);
-  validateFields(kind, operation[kind] as object, REFUSED_TXN_FIELDS[kind]);
+  validateObject(kind, operation[kind] as object, TXN_FIELDS[kind]);
   if (operation.put !== undefined) {
-    const { put } = operation;
+    const put = withExactValue(operation.put);
     return { put: { ...keyJson(put), ...valueJson(put), ...expiryFieldsOf(put), ...prev(put) } };
   }
   if (operation.get !== undefined) return { get: getJson(operation.get) };
@@ -223,16 +213,11 @@ function operationJson(name: string, operation: Operation): OperationJson {
   return { increment: { ...keyJson(operation.increment), ...incrementFieldsOf(by, initial) } };
 }
 
-/** A program may pass an entry that it has read. Its version and revisions are not conditions. */
-function validateFields(name: string, fields: object, refused: RefusedNames): void {
-  validateObject(name, fields);
-  const isEntry = "createRevision" in fields && "modRevision" in fields;
-  const metadata = isEntry && {
-    version: undefined,
-    createRevision: undefined,
-    modRevision: undefined,
-  };
-  validateObject(name, { ...fields, ...metadata }, refused);
+/** A program may pass an entry that it has read. Its text is not exact if the value is binary. */
+function withExactValue(put: PutOperation): PutOperation {
+  const { value, bytes } = put as PutOperation & Partial<Pick<Entry, "bytes">>;
+  if (bytes === undefined || isUtf8(bytes)) return put;
+  return value === Buffer.from(bytes).toString() ? { ...put, value: bytes } : put;
 }
 
 function getJson(get: GetOperation): object {
@@ -259,7 +244,9 @@ function valueJson({ value, encoding }: ValueEncoding & { readonly value: Value 
   return { ...valueToJson(value), ...(isBase64 && { encoding }) };
 }
 
-function prev({ previous }: { readonly previous?: boolean }): object {
+function prev({ previous }: { readonly previous?: boolean }): {
+  readonly prev: boolean | undefined;
+} {
   return { prev: optional(validateBoolean, "previous", previous) };
 }
 

@@ -8,7 +8,7 @@ import {
   validateString,
 } from "./arguments.ts";
 import type { Caller, CallOptions } from "./caller.ts";
-import { REFUSED_OPTIONS } from "./refused-names.ts";
+import { OPTIONS } from "./known-fields.ts";
 import { toCamelCaseKeys } from "./status.ts";
 import { buildQueryString, validateEncoding } from "./values.ts";
 
@@ -100,7 +100,7 @@ async function read<Found>(caller: Caller, path: string, options: CallOptions): 
 }
 
 export function usageOf(caller: Caller, options: UsageOptions): Promise<Usage> {
-  validateOptions(options);
+  validateOptions(options, OPTIONS.usage);
   const query = buildQueryString({
     prefix: optional(validateString, "prefix", options.prefix) ?? "",
     key_encoding: optional(validateEncoding, "keyEncoding", options.keyEncoding),
@@ -125,11 +125,13 @@ export class Quotas {
 
   /** Returns all quotas, sorted by prefix. */
   async list(options: CallOptions = {}): Promise<readonly Quota[]> {
+    validateOptions(options, OPTIONS.call);
     return (await read<{ quotas: Quota[] }>(this.#caller, QUOTAS, options)).quotas;
   }
 
   /** Creates a quota, or replaces the one with the same prefix and `eachChild`. */
   async set(prefix: string, options: QuotaOptions): Promise<void> {
+    validateOptions(options, OPTIONS.setQuota);
     const json = {
       ...quotaFieldsOf(prefix, options),
       max_bytes: optionalInteger("maxBytes", options.maxBytes),
@@ -146,6 +148,7 @@ export class Quotas {
     prefix: string,
     options: Omit<QuotaOptions, "maxBytes" | "maxKeys"> = {},
   ): Promise<number> {
+    validateOptions(options, OPTIONS.deleteQuota);
     const fields = quotaFieldsOf(prefix, options);
     const query = { ...fields, each_child: fields.each_child?.toString() };
     const call = {
@@ -159,7 +162,6 @@ export class Quotas {
 
 /** Validates the arguments, and returns the fields that identify a quota. */
 function quotaFieldsOf(prefix: string, options: QuotaOptions) {
-  validateOptions(options, REFUSED_OPTIONS.quota);
   return {
     prefix: validateString("prefix", prefix),
     key_encoding: optional(validateEncoding, "keyEncoding", options.keyEncoding),

@@ -8,12 +8,13 @@ import {
   validateBoolean,
   validateKey,
   validateObject,
+  validateOptions,
   validateString,
 } from "./arguments.ts";
-import type { Caller, CallOptions } from "./caller.ts";
+import type { Call, Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 import type { HttpRequest } from "./http-client.ts";
-import { REFUSED_OPTIONS } from "./refused-names.ts";
+import { ADMIN_FIELDS, OPTIONS } from "./known-fields.ts";
 import { toCamelCaseKeys } from "./status.ts";
 
 /** One key, all keys with a prefix, or the keys from `start` up to, but not including, `end`. */
@@ -75,7 +76,7 @@ export class Users {
   }
 
   status(options: CallOptions = {}): Promise<AuthStatus> {
-    return this.#caller.call({ kind: "read", method: "GET", path: AUTH }, options);
+    return this.#call({ kind: "read", method: "GET", path: AUTH }, options);
   }
 
   /** Enables authentication for all requests. `password`, if given, becomes root's password. */
@@ -90,7 +91,7 @@ export class Users {
 
   async list(options: CallOptions = {}): Promise<readonly User[]> {
     const call = { kind: "read", method: "GET", path: "/v1/users" } as const;
-    return (await this.#caller.call<{ users: User[] }>(call, options)).users;
+    return (await this.#call<{ users: User[] }>(call, options)).users;
   }
 
   /** Returns null if the user does not exist. */
@@ -119,7 +120,7 @@ export class Users {
     },
     options: CallOptions = {},
   ): Promise<User> {
-    validateObject("a user", json);
+    validateObject("a user", json, ADMIN_FIELDS.user);
     optional(validateString, "password", json.password);
     optionalList("roles", json.roles, validateKey);
     return this.#change({ method: "PUT", path: pathOf("users", name), json }, options);
@@ -132,7 +133,7 @@ export class Users {
 
   async roles(options: CallOptions = {}): Promise<readonly Role[]> {
     const call = { kind: "read", method: "GET", path: "/v1/roles" } as const;
-    return (await this.#caller.call<{ roles: Role[] }>(call, options)).roles;
+    return (await this.#call<{ roles: Role[] }>(call, options)).roles;
   }
 
   /** Returns null if the role does not exist. */
@@ -163,7 +164,7 @@ export class Users {
     role: Omit<Role, "operator"> & Partial<Role>,
     options: CallOptions = {},
   ): Promise<Role> {
-    const { name, ...json } = validateObject("a role", role);
+    const { name, ...json } = validateObject("a role", role, ADMIN_FIELDS.role);
     optionalList("permissions", json.permissions, validatePermission);
     optional(validateBoolean, "operator", json.operator);
     return this.#change({ method: "PUT", path: pathOf("roles", name), json }, options);
@@ -176,7 +177,7 @@ export class Users {
   /** Lists the authenticated user's tokens, or all tokens for root. */
   async tokens(options: CallOptions = {}): Promise<readonly Token[]> {
     const call = { kind: "read", method: "GET", path: TOKENS } as const;
-    const { tokens } = await this.#caller.call<{ tokens: object[] }>(call, options);
+    const { tokens } = await this.#call<{ tokens: object[] }>(call, options);
     return tokens.map((token) => toCamelCaseKeys(token) as Token);
   }
 
@@ -185,12 +186,12 @@ export class Users {
     token: NewToken = {},
     options: CallOptions = {},
   ): Promise<Token & { readonly token: string }> {
-    const { ttlMs, ...about } = validateObject("a token", token, REFUSED_OPTIONS.expiring);
+    const { ttlMs, ...about } = validateObject("a token", token, ADMIN_FIELDS.token);
     optional(validateKey, "user", about.user);
     optional(validateString, "purpose", about.purpose);
     const ttl = optional(durationToSeconds, "ttlMs", ttlMs);
     const call = { kind: "once", method: "POST", path: TOKENS, json: { ...about, ttl } } as const;
-    return toCamelCaseKeys(await this.#caller.call<object>(call, options)) as Token & {
+    return toCamelCaseKeys(await this.#call<object>(call, options)) as Token & {
       token: string;
     };
   }
@@ -202,7 +203,7 @@ export class Users {
   async #find<Body>(kind: "users" | "roles", name: string, options: CallOptions) {
     const call = { kind: "read", method: "GET", path: pathOf(kind, name) } as const;
     try {
-      return await this.#caller.call<Body>(call, options);
+      return await this.#call<Body>(call, options);
     } catch (error) {
       const missing = kind === "users" ? "USER_NOT_FOUND" : "ROLE_NOT_FOUND";
       if (error instanceof QuorateError && error.code === missing) return null;
@@ -211,7 +212,11 @@ export class Users {
   }
 
   #change<Body>(change: HttpRequest, options: CallOptions): Promise<Body> {
-    return this.#caller.call<Body>({ kind: "idempotent", ...change }, options);
+    return this.#call<Body>({ kind: "idempotent", ...change }, options);
+  }
+
+  async #call<Body>(call: Call, options: CallOptions): Promise<Body> {
+    return this.#caller.call<Body>(call, validateOptions(options, OPTIONS.call));
   }
 }
 
@@ -222,7 +227,11 @@ function validatePermission(name: string, permission: Permission): void {
 
 function validateRange(name: string, range: PermissionRange): void {
   const fields: Partial<Record<"key" | "prefix" | "start" | "end", unknown>> = range;
-  const field = onlyFieldOf(name, validateObject(name, fields), ["key", "prefix", "start"]);
+  const field = onlyFieldOf(name, validateObject(name, fields, ADMIN_FIELDS.permission), [
+    "key",
+    "prefix",
+    "start",
+  ]);
   validateString(field, fields[field]);
   optional(validateString, "end", fields.end);
 }

@@ -20,11 +20,23 @@ class Fixed {
   }
 }
 
+/** A condition. It may be left out, but must not be undefined. */
+class Condition extends Optional {
+  constructor(value: unknown) {
+    super(value, []);
+  }
+}
+
 const optional = (value: unknown, ...others: unknown[]) =>
   new Optional(value, [undefined, ...others]);
 
 const optionalFields = (fields: object) =>
-  Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, optional(value)]));
+  Object.fromEntries(
+    Object.entries(fields).map(([name, value]) => [
+      name,
+      value instanceof Condition ? value : optional(value),
+    ]),
+  );
 
 const signal = new AbortController().signal;
 const call = optionalFields({ timeoutMs: 60_000, signal });
@@ -37,7 +49,7 @@ const read = {
   at: new Date(0),
 };
 const range = { ...read, prefix: "a/", since: 2 };
-const conditions = { ifVersion: 1, ifRevision: 2 };
+const conditions = { ifVersion: new Condition(1), ifRevision: new Condition(2) };
 const lives = [{ ttlMs: 500 }, { keepTtl: true }, { lease: 7 }];
 const lock = optional(optionalFields({ owner: "me", ttlMs: 5_000, waitMs: 100, signal }));
 const member = { name: "n4", peerUrl: "http://n4:5001" };
@@ -82,13 +94,18 @@ export const CALLS: readonly (readonly [string, ...unknown[]])[] = [
   ["client.count", options(range)],
   ["client.count", options({ start: "a", end: "b" })],
   ["client.listAll", options({ ...range, reverse: true, keysOnly: true })],
-  ["client.txn", optionalFields({ compare: comparisons, success: operations }), options()],
+  [
+    "client.txn",
+    optionalFields({ compare: new Condition(comparisons), success: operations }),
+    options(),
+  ],
   ["client.txn", optionalFields({ failure: operations.slice(0, 1) })],
   ["client.watch", { key: "k", ...optionalFields({ since: 2, previous: true, signal }) }],
   ["client.watch", { prefix: "a/", ...optionalFields({ initial: true, events: ["put"] }) }],
-  ["client.follow", "k"],
-  ["client.followPrefix", "a/"],
-  ["client.election", "e"],
+  ["client.follow", "k", optional({})],
+  ["client.followPrefix", "a/", optional({})],
+  ["client.election", "e", optional({})],
+  ["election.observe", optional({})],
   ["client.lock", "l", lock],
   ["client.withLock", "l", lock, () => {}],
   ["client.locks", options()],
@@ -164,7 +181,6 @@ export const CALLS: readonly (readonly [string, ...unknown[]])[] = [
 
 export const METHODS_WITHOUT_ARGUMENTS = [
   "client.close",
-  "election.observe",
   "leadership.throwIfLost",
   "lock.throwIfLost",
 ];
@@ -222,6 +238,27 @@ export function* variantsOfParts(row: unknown, path: string): Generator<Variant>
   for (const [name, part] of Object.entries(row)) {
     for (const variant of variantsOf(part, `${path}.${name}`)) {
       yield { ...variant, whole: Object.assign(validOf(row), { [name]: variant.whole }) };
+    }
+  }
+}
+
+/** Adds an unknown field to each object in turn, and a misspelled copy of each of its fields. */
+export function* unknownFieldsOf(
+  valid: unknown,
+  path: string,
+): Generator<Omit<Variant, "meansOmitted">> {
+  if (!hasParts(valid)) return;
+  const parts = Object.entries(valid);
+  if (!Array.isArray(valid)) {
+    for (const [name, part] of [["other", 1], ...parts]) {
+      for (const wrong of [part, undefined]) {
+        yield { path: `${path}.${name}x`, wrong, whole: { ...valid, [`${name}x`]: wrong } };
+      }
+    }
+  }
+  for (const [name, part] of parts) {
+    for (const variant of unknownFieldsOf(part, `${path}.${name}`)) {
+      yield { ...variant, whole: Object.assign(validOf(valid), { [name]: variant.whole }) };
     }
   }
 }

@@ -7,6 +7,7 @@ import {
   CALLS,
   CLIENT_OPTIONS,
   METHODS_WITHOUT_ARGUMENTS,
+  unknownFieldsOf,
   validOf,
   variantsOf,
   variantsOfParts,
@@ -95,6 +96,96 @@ test.for(CALLS.map(([method, ...row]) => ({ method, row })))(
     expect(faults).toEqual([]);
   },
 );
+
+test.for(CALLS.map(([method, ...row]) => ({ method, row })))(
+  "$method refuses each unknown field by name, even if it is undefined",
+  async ({ method, row }) => {
+    const faults: string[] = [];
+    for (const { path, wrong, whole } of unknownFieldsOf(validOf(row), method)) {
+      // The value of `putJson` may have any fields.
+      if (path.startsWith("client.putJson.1")) continue;
+      const error = await errorOf(method, whole);
+      const isNamed = isRefusal(error) && error.message.includes(`"${path.split(".").at(-1)}"`);
+      if (!isNamed || sent.length > 0) faults.push(inspect({ path, wrong, error: String(error) }));
+    }
+    expect(faults).toEqual([]);
+  },
+);
+
+test("the constructor refuses each unknown option", () => {
+  for (const { whole } of unknownFieldsOf(validOf(CLIENT_OPTIONS), "options")) {
+    expect(() => new QuorateClient(whole)).toThrow(/^unknown field .* endpoints, /);
+  }
+});
+
+describe("a condition", () => {
+  const comparing = (fields: object) => [{ compare: [{ key: "k", ...fields }] }];
+
+  test.each([
+    ["client.put", ["k", "v", { ifRevision: undefined }], "?? 0"],
+    ["client.putJson", ["k", {}, { ifVersion: undefined }], "?? 0"],
+    ["client.delete", ["k", { ifVersion: 1, ifRevision: undefined }], "?? 0"],
+    ["client.put", ["k", "v", Object.create({ ifRevision: undefined })], "?? 0"],
+    ["client.txn", comparing({ modRevision: undefined }), "?? 0"],
+    ["client.txn", comparing({ exists: true, version: undefined }), "?? 0"],
+    ["client.txn", comparing({ exists: true, createRevision: undefined }), "?? 0"],
+    ["client.txn", comparing({ exists: true, lease: undefined }), "?? 0"],
+    ["client.txn", comparing({ version: 1, value: undefined }), "exists: false"],
+    ["client.txn", comparing({ version: 1, exists: undefined }), "true or false"],
+    ["client.txn", [{ compare: undefined }], "?? []"],
+  ])(
+    "that is undefined is refused by %s with %o, which advises %s",
+    async (method, args, remedy) => {
+      const error = await errorOf(method, args);
+      expect(error).toBeInstanceOf(TypeError);
+      expect(error.message).toContain(remedy);
+      expect(sent).toEqual([]);
+    },
+  );
+
+  test("on revision 0 requires a missing key", async () => {
+    const echo = await serve((response) => {
+      const { "if-match": match, "if-none-match": noneMatch } = response.req.headers;
+      sent.push({ match, noneMatch });
+      respond(response, {});
+    });
+    await using other = new QuorateClient({ endpoints: [echo], timeoutMs: 60_000 });
+    await other.put("k", "v", { ifRevision: 0 });
+    await other.delete("k", { ifRevision: 0 });
+    await other.put("k", "v", { ifRevision: 3 });
+    expect(sent).toEqual([{ noneMatch: "*" }, { noneMatch: "*" }, { match: '"3"' }]);
+  });
+});
+
+describe("an object of the client", () => {
+  const sizes = { prefix: "a/", keys: 1, bytes: 2 };
+  const quota = { ...sizes, eachChild: true, maxBytes: 9, maxKeys: 9, used: 0.1, fullest: null };
+  const member = { name: "n4", peerUrl: "http://n4:5001", role: "voter", incarnation: "i", lag: 0 };
+
+  test.each([
+    ["client.quotas.set", ["a/", { ...quota, maxKeys: 10 }]],
+    ["client.quotas.delete", ["a/", quota]],
+    ["client.usage", [{ ...sizes, isKey: false, historyBytes: 0 }]],
+    ["client.cluster.add", [member]],
+    [
+      "client.users.grantPermission",
+      ["app", { right: "read", key: "/w==", key_encoding: "base64" }],
+    ],
+    ["client.users.revokePermission", ["app", { right: "read", prefix: "a/" }]],
+  ])("can be passed back to %s: %j", async (method, args) => {
+    await errorOf(method, args);
+    expect(sent).toHaveLength(1);
+  });
+
+  test.each(["lock", "leadership"])("serves as the options if it is a %s", async (name) => {
+    await errorOf("client.get", ["k", objects[name]]);
+    expect(sent).toHaveLength(1);
+  });
+
+  test("is refused as the options of a put if it is a lease", async () => {
+    expect(isRefusal(await errorOf("client.put", ["k", "v", objects.lease]))).toBe(true);
+  });
+});
 
 test("the constructor refuses each wrong option", () => {
   const faults = [...variantsOf(CLIENT_OPTIONS, "options")].filter(({ meansOmitted, whole }) => {
@@ -215,14 +306,19 @@ describe("an option that would drop a condition or an expiry", () => {
   });
 
   test.each([
-    ["client.put", ["k", "v", { comment: "x", prev: true, ttl: undefined }], "/v1/kv/k"],
-    ["client.put", ["k", "v", { ttl: 5, ttlMs: 5_000 }], "/v1/kv/k?ttl=5"],
-    ["client.get", ["k", { version: 1, ttl: 5, ttlMs: 5_000 }], "/v1/kv/k"],
-    ["client.delete", ["k", { ttl: 5, ttlMs: 5_000 }], "/v1/kv/k"],
-    ["client.list", [{ keys_only: true }], "/v1/kv"],
-  ])("differs from other unknown options: %s with %j is sent", async (method, args, path) => {
-    await errorOf(method, args);
-    expect(sent.map((request) => request.url)).toEqual([path]);
+    ["client.put", ["k", "v", { ttl: 5, ttlMs: 5_000 }]],
+    ["client.delete", ["k", { ttlMs: 5_000 }]],
+    ["client.listAll", [{ limit: 5 }]],
+    ["client.listAll", [{ delimiter: "/" }]],
+    ["client.count", [{ limit: 5 }]],
+    ["client.lock", ["l", { timeoutMs: 5_000 }]],
+    ["client.watch", [{ key: "k", timeoutMs: 5_000 }]],
+    ["election.campaign", ["me", { waitMs: 5 }]],
+    ["client.quotas.delete", ["a/", { maxKeys: 9 }]],
+    ["client.get", ["k", { connectionLane: "unlimited" }]],
+  ])("is refused by %s even if another method has it: %j", async (method, args) => {
+    expect(isRefusal(await errorOf(method, args))).toBe(true);
+    expect(sent).toEqual([]);
   });
 });
 
@@ -248,6 +344,9 @@ describe("a transaction", () => {
     ...pairsOf({ ...conditions, value: "v" }).map((pair) => ({ compare: [{ key: "k", ...pair }] })),
     ...pairsOf(operations).map((pair) => ({ success: [pair] })),
     { compare: [{ key: "k" }] },
+    { compare: [{ key: "aw==", encoding: "base64", exists: false }] },
+    { success: [{ delete: { key: "aw==", encoding: "base64" } }] },
+    { success: [{ put: { ...put, createRevision: 2, modRevision: 2, ifVersion: 1 } }] },
     { compare: [{ key: "k", exists: true, mod_revision: 2 }] },
     { compare: [{ key: "k", exists: true, create_revision: 2 }] },
     { compare: [{ key: "k", exists: true, ifVersion: 2 }] },
@@ -276,18 +375,34 @@ describe("a transaction", () => {
     expect(sent).toEqual([]);
   });
 
-  test("takes an entry as an operation, and ignores labels and undefined fields", async () => {
-    const entry = { ...put, keyEncoding: "utf8", version: 1, createRevision: 2, modRevision: 2 };
-    const txn = {
-      labels: ["a", null, { team: "b" }],
-      compare: [{ key: "k", value: undefined, version: 1, label: "b" }],
-      success: [{ put: entry, get: undefined, label: "c" }, { delete: entry }],
-    };
-    await errorOf("client.txn", [txn]);
+  const bytes = Buffer.from("v");
+  const entry = {
+    ...put,
+    keyEncoding: "utf8",
+    bytes,
+    version: 1,
+    createRevision: 2,
+    modRevision: 2,
+  };
+
+  test("takes an entry as an operation, and ignores undefined operations", async () => {
+    const leased = { ...entry, lease: 7, ttlMs: 500 };
+    const success = [{ put: entry, get: undefined }, { delete: leased }, { get: leased }];
+    await errorOf("client.txn", [{ success, failure: undefined }]);
     expect(JSON.parse(sent[0].body)).toEqual({
-      compare: [{ key: "k", version: 1 }],
-      success: [{ put }, { delete: { key: "k" } }],
+      compare: [],
+      success: [{ put }, { delete: { key: "k" } }, { get: { key: "k" } }],
       failure: [],
     });
+  });
+
+  test("writes the exact bytes of an entry, unless its value was replaced", async () => {
+    const binary = { ...entry, value: "\ufffd", bytes: Buffer.of(0xff) };
+    const success = [{ put: binary }, { put: { ...binary, value: "v" } }];
+    await errorOf("client.txn", [{ success }]);
+    expect(JSON.parse(sent[0].body).success).toEqual([
+      { put: { key: "k", value: "/w==", encoding: "base64" } },
+      { put },
+    ]);
   });
 });

@@ -1,6 +1,7 @@
 /** Parallel calls share a bounded number of connections. The nodes are scripted servers. */
 import type { ServerResponse } from "node:http";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
+import { Caller } from "../../src/client/caller.ts";
 import { until } from "../support/until.ts";
 import { clientOf, deadUrls } from "./fixtures.ts";
 import { respond, serve } from "./scripted-node.ts";
@@ -9,6 +10,7 @@ const LIMIT = 4;
 /** The limit of each other lane. */
 const SIDE_LIMIT = LIMIT / 2;
 const PATIENT = { maxConnections: LIMIT, timeoutMs: 300_000 };
+const STALE = { consistency: "stale" };
 const LASTING = { ttlMs: 3_600_000 };
 /** A response that suits every call of these tests. */
 const BODY = {
@@ -215,30 +217,37 @@ test("renewals and releases that have waited for a while get further connections
   await Promise.all(calls);
 });
 
+/** Only the client's own calls can set the time after which a call is slow. */
+function readerOf(url: string): (options: object) => Promise<unknown> {
+  const caller = new Caller({ endpoints: [url], ...PATIENT });
+  onTestFinished(() => caller.close());
+  return (options) => caller.call({ kind: "read", method: "GET", path: "/v1/kv/k" }, options);
+}
+
 test("slow calls are repeated although they occupy all connections", async () => {
   const held: ServerResponse[] = [];
   const url = await serve((response) =>
     held.length < LIMIT ? held.push(response) : respond(response, BODY),
   );
-  const client = clientOf({ endpoints: [url], ...PATIENT, timeoutMs: 60_000 });
-  const calls = Array.from({ length: 3 * LIMIT }, () => client.get("k", { hedgeMs: 20 }));
+  const read = readerOf(url);
+  const calls = Array.from({ length: 3 * LIMIT }, () => read({ hedgeMs: 20 }));
   expect(await Promise.all(calls)).toHaveLength(3 * LIMIT);
 });
 
 test("the repeats of slow calls are limited too", async () => {
   const node = await nodeThatHolds(/./);
-  const client = clientOf({ endpoints: [node.url], ...PATIENT });
-  void many(3 * LIMIT, () => client.get("k", { hedgeMs: 1 }));
+  const read = readerOf(node.url);
+  void many(3 * LIMIT, () => read({ hedgeMs: 1 }));
   await node.holds(LIMIT + SIDE_LIMIT);
-  await expect(client.get("k", { timeoutMs: 200 })).rejects.toMatchObject({ code: "NO_ANSWER" });
+  await expect(read({ timeoutMs: 200 })).rejects.toMatchObject({ code: "NO_ANSWER" });
   expect(node.held).toHaveLength(LIMIT + SIDE_LIMIT);
 });
 
 test.each(
   Object.entries({
-    get: (client, options) => client.get("k", options),
-    getMany: (client, options) => client.getMany(["k"], options),
-    list: (client, options) => client.list(options),
+    get: (client, options) => client.get("k", { ...options, ...STALE }),
+    getMany: (client, options) => client.getMany(["k"], { ...options, ...STALE }),
+    list: (client, options) => client.list({ ...options, ...STALE }),
     "cluster.status": (client, options) => client.cluster.status(options),
   }),
 )("%s needs no quorum, and does not wait behind calls that need one", async (_, read) => {
@@ -246,5 +255,5 @@ test.each(
   const client = clientOf({ endpoints: [node.url], ...PATIENT });
   void many(3 * LIMIT, () => client.put("busy", "v"));
   await node.holds(LIMIT);
-  await expect(read(client, { consistency: "stale", timeoutMs: 10_000 })).resolves.toBeDefined();
+  await expect(read(client, { timeoutMs: 10_000 })).resolves.toBeDefined();
 });

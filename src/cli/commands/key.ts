@@ -143,7 +143,11 @@ async function put(
   { ttl: ttlMs, keepTtl, lease, ifVersion, ifRevision, prev: previous }: PutFlags,
 ): Promise<void> {
   prepareQuickExit();
-  const options = { ttlMs, keepTtl, lease, ifVersion, ifRevision, previous };
+  const conditions = {
+    ...(ifVersion !== undefined && { ifVersion }),
+    ...(ifRevision !== undefined && { ifRevision }),
+  };
+  const options = { ttlMs, keepTtl, lease, ...conditions, previous };
   const result = await client.put(key, value, options);
   const { version, revision } = result;
   const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value;
