@@ -92,6 +92,16 @@ describe("single keys", () => {
     expect(await client.delete(key)).toMatchObject({ deleted: 0 });
   });
 
+  test("a condition on revision 0 holds only while the key is missing", async () => {
+    const missing = { ifRevision: 0 };
+    expect(await client.delete(key, missing)).toMatchObject({ deleted: 0 });
+    expect(await client.put(key, "1", missing)).toMatchObject({ created: true });
+    const refusal = { code: "PRECONDITION_FAILED", outcome: "not_applied" };
+    expect(await failureOf(client.put(key, "2", missing))).toMatchObject(refusal);
+    expect(await failureOf(client.delete(key, missing))).toMatchObject(refusal);
+    expect(await client.get(key)).toMatchObject({ value: "1" });
+  });
+
   test("a TTL is reported by get, kept by keepTtl, and cleared by a plain put", async () => {
     await client.put(key, "1", { ttlMs: 60_000 });
     const { ttlMs = 0 } = (await client.get(key)) ?? {};
@@ -256,7 +266,7 @@ test("invalid arguments cause a TypeError without a reachable node", async () =>
     () => client.get(key, { revision: -1 }),
     () => client.put(key, "\udc00"),
     () => client.put(key, 1 as unknown as string),
-    () => client.put(key, "v", { ifRevision: 0 }),
+    () => client.put(key, "v", { ifRevision: -1 }),
     () => client.put(key, "v", { ttlMs: 1_000, lease: 1 }),
     () => client.put(key, "v", { ttlMs: Number.NaN }),
     () => client.put(key, "v", { timeoutMs: 300_001 }),
