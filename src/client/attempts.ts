@@ -90,8 +90,8 @@ export function mayExceedLimit({ lane, endsAt }: PendingCall): boolean {
 }
 
 /**
- * Whether a call that has reached no endpoint tries them all again after `delayMs`. It needs time to
- * spare, because an attempt that the deadline ends has an unknown outcome.
+ * Whether a call that has reached no endpoint tries them all again after `delayMs`. It needs time
+ * to spare, because an attempt that the deadline ends has an unknown outcome.
  */
 export function mayConnectAgain(
   { failures, unreachable, endsAt }: PendingCall,

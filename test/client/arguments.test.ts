@@ -149,7 +149,8 @@ describe("a condition", () => {
       sent.push({ match, noneMatch });
       respond(response, {});
     });
-    await using other = new QuorateClient({ endpoints: [echo], timeoutMs: 60_000 });
+    const other = new QuorateClient({ endpoints: [echo], timeoutMs: 60_000 });
+    onTestFinished(() => other.close());
     await other.put("k", "v", { ifRevision: 0 });
     await other.delete("k", { ifRevision: 0 });
     await other.put("k", "v", { ifRevision: 3 });

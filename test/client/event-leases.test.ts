@@ -1,5 +1,5 @@
 /** Watch events and followed entries have the lease of their key. The node is a scripted server. */
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { until } from "../support/until.ts";
 import { clientOf, take } from "./fixtures.ts";
 import { respond, serve } from "./scripted-node.ts";
@@ -38,7 +38,8 @@ test("a put event and its previous entry have their leases", async () => {
 
 test("a followed entry equals the result of get, whether it was listed or written", async () => {
   const client = await clientOfLeasedKeys();
-  using followed = await client.followPrefix("a/");
+  const followed = await client.followPrefix("a/");
+  onTestFinished(() => followed.close());
   await until("the event has arrived", () => followed.value.has(WRITTEN.key));
   for (const { key } of [LISTED, WRITTEN]) {
     expect(followed.value.get(key)).toEqual(await client.get(key));
