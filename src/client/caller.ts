@@ -12,6 +12,7 @@ import {
   laneOf,
   latestRetryOf,
   latestStartOf,
+  mayConnectAgain,
   mayExceedLimit,
   type PendingCall,
   retriesEndOf,
@@ -40,6 +41,7 @@ import {
 } from "./http-client.ts";
 import { mayOmitKey, withIdempotencyKey, withoutIdempotencyKey } from "./idempotency-key.ts";
 import { LinkedController } from "./linked-controller.ts";
+import { throwIfValuesOmitted } from "./omitted-values.ts";
 import { stalls } from "./progress.ts";
 import { ReadinessProbes } from "./readiness.ts";
 import { backoffMs, pauseWhileOpen, RetryBudget } from "./retries.ts";
@@ -165,7 +167,9 @@ export class Caller {
     };
     this.#budget.earn();
     try {
-      return await Promise.race([this.#sendWithRetries(pending), late.promise]);
+      const body = await Promise.race([this.#sendWithRetries(pending), late.promise]);
+      throwIfValuesOmitted(body);
+      return body;
     } finally {
       if (pending.slow.length > 0) attempts.abort();
       attempts.unlink();
@@ -457,12 +461,14 @@ export class Caller {
     const mayRepeat = call.kind === "once" ? isUnsent : isTransient(error);
     const isRelease = call.kind === "release";
     const isAllUnreachable = pending.unreachable.size === this.#endpoints.length;
-    if (!mayRepeat || (isAllUnreachable && !isRelease)) return false;
+    if (!mayRepeat) return false;
     // An unsent request adds no load: it needs no backoff.
     if (isUnsent && !isAllUnreachable && recentNow() < endsAt) return true;
-    pending.unreachable.clear();
     const longestMs = isRelease ? pending.timeoutMs * RELEASE_BACKOFF_SHARE : undefined;
     const ms = backoffMs(failures.length, longestMs);
+    const times = { delayMs: ms, clientTimeoutMs: this.#timeoutMs };
+    if (isAllUnreachable && !isRelease && !mayConnectAgain(pending, times)) return false;
+    pending.unreachable.clear();
     if (!this.#reserveRetry(pending, error, ms)) return false;
     await pauseWhileOpen(ms, this.#closing.signal, signal);
     // After a suspend, the cluster may have forgotten the idempotency key.
