@@ -3,6 +3,7 @@ import { Buffer } from "node:buffer";
 import { QuorateError } from "../client/error.ts";
 import {
   bytesWrittenBy,
+  type LockReason,
   type Send,
   type Step,
   type StepResult,
@@ -40,11 +41,15 @@ const EXTRA_MS_PER_MIB = 10_000;
 /** Keeps the timeout valid for a value that is too large for any cluster. */
 const EXTRA_MS_MAX = 240_000;
 const MIB = 1024 * 1024;
+export const LOCK_REASONS: Readonly<Record<LockReason, string>> = {
+  lock: "it belongs to a lock or an election",
+  maybe_lock: "it may belong to a lock or an election; if it does not, use get, put or del for it",
+};
 const REASONS: Readonly<Record<Exclude<StepResult, "done">, string>> = {
   changed: "it has changed meanwhile",
   lease_ended: "its lease or TTL has ended",
   lease_denied: "its lease has other keys, which you may not write",
-  lock: "it belongs to a lock or an election",
+  ...LOCK_REASONS,
   too_large: "its value is too large for this cluster",
 };
 

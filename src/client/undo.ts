@@ -28,8 +28,11 @@ export interface KeyState {
   readonly lease: KeyLease | null;
 }
 
-/** Why a key is left as it is: it belongs to a lock or an election, or it would have expired. */
-export type SkipReason = "lock" | "lease_ended";
+/** A key belongs to a lock or an election, or it cannot be told from one that does. */
+export type LockReason = "lock" | "maybe_lock";
+
+/** Why a key is left as it is. `lease_ended` means that it would have expired. */
+export type SkipReason = LockReason | "lease_ended";
 
 /** What to do to one key. */
 export interface Step {
@@ -87,6 +90,8 @@ const TTL_MIN_MS = 100;
 const TTL_TOLERANCE_MS = 2_000;
 /** A place in the queue of one of Quorate's own locks or elections. */
 const LOCK_KEY = /^locks\/[^/]+\/[^/]+$/;
+/** The HTTP API counts its lease ids from 1. The ids that an etcd API generates are above this. */
+const COUNTED_LEASE_ID_MAX = 2 ** 32;
 
 /** Drops the targets that another one covers, so that no key is compared twice. */
 export function distinctTargets(targets: readonly Target[]): readonly Target[] {
@@ -245,7 +250,7 @@ function stepOf(old: KeyState | null, now: KeyState | null): Step | null {
   const currentBytes = sizeOf(now);
   const modRevision = now?.modRevision ?? 0;
   const unwritten = { key, modRevision, value: "", lease: null, bytes: 0, currentBytes };
-  const reason = isLock(old) || isLock(now) ? "lock" : isExpired ? "lease_ended" : null;
+  const reason = lockReasonIn(now) ?? lockReasonIn(old) ?? (isExpired ? "lease_ended" : null);
   if (reason !== null) return { ...unwritten, action: "skip", reason, addedTtls: 0 };
   const addedTtls = Number(hasTtl(old)) - Number(hasTtl(now));
   if (old === null) return { ...unwritten, action: "delete", addedTtls };
@@ -275,11 +280,31 @@ function isSameLease(old: KeyLease | null, now: KeyLease | null): boolean {
   return Math.abs(old.expiresAt - now.expiresAt) < TTL_TOLERANCE_MS;
 }
 
-function isLock(state: KeyState | null): boolean {
-  return state !== null && state.lease !== null && isLockKey(state.key, state.lease.id);
+function lockReasonIn(state: KeyState | null): LockReason | null {
+  if (state === null || state.lease === null) return null;
+  return lockReasonOf(state.key, state.lease.id, { hasValue: state.value !== "" });
 }
 
-/** Whether a key that has this lease belongs to a lock. etcd's end in the lease's id, in hex. */
+/**
+ * Returns null for an ordinary key with this lease. The store does not mark the keys of etcd's
+ * locks, because clients write them too. So this judges whether a name can match its lease by
+ * chance. Programs number their keys from 1, just as the HTTP API numbers its leases.
+ */
+export function lockReasonOf(
+  key: string,
+  lease: KeyLease["id"] | bigint,
+  { hasValue }: { readonly hasValue: boolean },
+): LockReason | null {
+  if (!isLockKey(key, lease)) return null;
+  if (LOCK_KEY.test(key) || Number(lease) > COUNTED_LEASE_ID_MAX) return "lock";
+  const name = key.slice(key.lastIndexOf("/") + 1);
+  // One digit is also the id in decimal. The key of a lock has no value.
+  if (/^\d$/.test(name)) return hasValue ? null : "maybe_lock";
+  const isCommonName = /^(\d+|[a-f])$/.test(name);
+  return isCommonName ? "maybe_lock" : "lock";
+}
+
+/** Whether a key with this lease is named like a lock's. etcd's end in the lease's id, in hex. */
 export function isLockKey(key: string, lease: KeyLease["id"] | bigint): boolean {
   const isOfEtcd = lease !== null && key.endsWith(`/${BigInt(lease).toString(16)}`);
   return isOfEtcd || LOCK_KEY.test(key);

@@ -33,7 +33,7 @@ Examples:
   quorate push ./config app/ --delete --exclude '*.md' --yes
 
 Exit codes: 0 success; 1 a key changed meanwhile, nothing changed; 2 usage error; 3 failed, nothing
-changed; 4 outcome unknown; 6 a file was skipped, or --no-atomic stopped halfway.`;
+changed; 4 outcome unknown; 6 a file or key was skipped, or --no-atomic stopped halfway.`;
 
 const PULL_NOTES = `
 Each key becomes a file, and each changed file is replaced by a rename. The program runs when the

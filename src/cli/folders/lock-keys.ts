@@ -1,15 +1,21 @@
 /**
- * Finds the keys of locks. That takes the id of each key's lease, which watch events lack, and
- * lists too once the lease has ended. Only the etcd gateway always has it.
+ * Finds the keys of locks. That takes the id of each key's lease, which lists lack once the lease
+ * has ended. Only the etcd gateway always has it.
  */
-import { isLockKey } from "../../client/undo.ts";
+import { type LockReason, lockReasonOf } from "../../client/undo.ts";
 import { endOfPrefix } from "../../lib/bytes.ts";
 import type { EtcdGateway, KeysPage } from "../etcd-gateway.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import type { Session } from "../session.ts";
 
-/** The mod revisions of keys whose names could be those of locks. The keys are byte strings. */
-export type Candidates = ReadonlyMap<string, number>;
+/** A key whose name could be that of a lock. */
+export interface Candidate {
+  readonly modRevision: number;
+  readonly hasValue: boolean;
+}
+
+/** The keys are byte strings. */
+export type Candidates = ReadonlyMap<string, Candidate>;
 
 const PAGE_KEYS = 1_000;
 
@@ -23,13 +29,13 @@ export class LockKeys {
     this.#prefix = prefix;
   }
 
-  /** Returns the candidates that belong to locks at a revision. Rejects with CommandError. */
+  /** Returns the candidates that may belong to locks at a revision. Rejects with CommandError. */
   async among(
     candidates: Candidates,
     revision: number,
     signal?: AbortSignal,
-  ): Promise<Set<string>> {
-    if (candidates.size === 0) return new Set();
+  ): Promise<Map<string, LockReason>> {
+    if (candidates.size === 0) return new Map();
     try {
       return await this.#read(candidates, revision, signal);
     } catch (error) {
@@ -43,11 +49,11 @@ export class LockKeys {
     candidates: Candidates,
     revision: number,
     signal?: AbortSignal,
-  ): Promise<Set<string>> {
+  ): Promise<Map<string, LockReason>> {
     // Imported here, as most prefixes have no candidates.
     const { createGatewayClient } = await import("../etcd-gateway.ts");
     this.#gateway ??= createGatewayClient(this.#access);
-    const locks = new Set<string>();
+    const locks = new Map<string, LockReason>();
     const left = [...candidates.keys()].sort().reverse();
     const range = { range_end: btoa(endOfPrefix(this.#prefix) ?? "\0"), revision, keys_only: true };
     // Each page starts at a candidate, so that one changed key costs one key's read.
@@ -56,11 +62,13 @@ export class LockKeys {
       const { kvs = [] } = await this.#gateway.call<KeysPage>("kv/range", request, { signal });
       for (const { key: encoded, lease, mod_revision: modRevision } of kvs) {
         const key = atob(encoded);
-        if (key !== left.at(-1) || Number(modRevision) !== candidates.get(key)) continue;
+        const candidate = candidates.get(key);
+        if (key !== left.at(-1) || candidate?.modRevision !== Number(modRevision)) continue;
         left.pop();
+        if (lease === undefined) continue;
         // Lease ids are signed in the etcd API.
-        if (lease !== undefined && isLockKey(key, BigInt.asUintN(64, BigInt(lease))))
-          locks.add(key);
+        const reason = lockReasonOf(key, BigInt.asUintN(64, BigInt(lease)), candidate);
+        if (reason !== null) locks.set(key, reason);
       }
       if (left.at(-1) === first) {
         throw new CommandError("the keys have changed while they were read", EXIT.failed);

@@ -2,6 +2,7 @@
  * Synchronizes a folder with a set of keys. The first round compares all names. Later rounds
  * compare only the changed names, so the cost of a change does not depend on the number of keys.
  */
+import type { LockReason } from "../../client/undo.ts";
 import { Output } from "../output.ts";
 import { Progress } from "../progress.ts";
 import type { IsExcluded } from "./exclusions.ts";
@@ -50,7 +51,7 @@ export class Mirror {
   }
 
   /** Notes the value of a key, that it belongs to a lock, or with null that it is deleted. */
-  set(name: string, value: Uint8Array | "lock" | null): void {
+  set(name: string, value: Uint8Array | LockReason | null): void {
     if (this.#options.isExcluded(name)) return;
     for (const each of [this.#unwritten, this.#reported, this.#newlySkipped]) each.delete(name);
     const ofName = this.#problemOfName(name);
@@ -60,7 +61,7 @@ export class Mirror {
       this.#newlySkipped.set(name, problem);
     }
     if (ofName !== null) return;
-    this.#tree.set(name, problem === null && value !== "lock" ? value : null);
+    this.#tree.set(name, problem === null && typeof value !== "string" ? value : null);
     this.#changed?.add(name);
   }
 
@@ -126,8 +127,8 @@ export class Mirror {
   }
 }
 
-function problemOfValue(name: string, value: Uint8Array | "lock"): SkipReason | null {
-  if (value === "lock") return value;
+function problemOfValue(name: string, value: Uint8Array | LockReason): SkipReason | null {
+  if (typeof value === "string") return value;
   return isFolderName(name) && value.length > 0 ? "folder_value" : null;
 }
 

@@ -4,10 +4,11 @@
  */
 import { Buffer, isUtf8 } from "node:buffer";
 import { byteStringToText } from "../../lib/buffer.nodejs.ts";
+import { LOCK_REASONS } from "../step-preview.ts";
 
 /** Why a key is not written as a file. */
 export const SKIP_REASONS = {
-  lock: "it belongs to a lock or an election",
+  ...LOCK_REASONS,
   invalid_path: "its name has an empty, . or .. segment",
   reserved: ".git and names that begin with .quorate are reserved",
   invalid_name: "its name has a NUL or invalid UTF-8, or the file system refuses it",

@@ -12,6 +12,7 @@ import { formatExactDuration } from "../argument-parsers.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { messageWithHint, type Session } from "../session.ts";
 import { ChangedKeys } from "./changed-keys.ts";
+import type { Candidate } from "./lock-keys.ts";
 import { Mirror } from "./mirror.ts";
 import {
   noFilesText,
@@ -182,9 +183,10 @@ class Watch {
   async #takeChanges(): Promise<number> {
     const { prefix, lockKeys, isExcluded } = this.#job;
     const changes = this.#changes.take();
-    const candidates = new Map<string, number>();
+    const candidates = new Map<string, Candidate>();
     for (const [key, entry] of changes.entries) {
-      if (entry !== null && mayBeLockKey(key)) candidates.set(key, entry.modRevision);
+      if (entry === null || !mayBeLockKey(key)) continue;
+      candidates.set(key, { modRevision: entry.modRevision, hasValue: entry.bytes.length > 0 });
     }
     const locks = await lockKeys
       .among(candidates, changes.revision, this.#signal)
@@ -197,7 +199,7 @@ class Watch {
       const name = key.slice(prefix.length);
       if (isExcluded(name)) continue;
       this.#quiet.noteChange();
-      this.#mirror.set(name, locks.has(key) ? "lock" : (entry?.bytes ?? null));
+      this.#mirror.set(name, locks.get(key) ?? entry?.bytes ?? null);
     }
     return changes.revision;
   }

@@ -11,7 +11,7 @@ import { senderOf } from "../step-preview.ts";
 import { pluralize } from "../units.ts";
 import { exclusionsOf } from "./exclusions.ts";
 import { Folder } from "./folder.ts";
-import { LockKeys } from "./lock-keys.ts";
+import { type Candidate, LockKeys } from "./lock-keys.ts";
 import { Mirror, type MirrorOptions, type WriteOptions } from "./mirror.ts";
 import { type SkipReason } from "./names.ts";
 import { printPlan, printResult, printSkipped, type Reported } from "./pull-report.ts";
@@ -122,20 +122,22 @@ async function readKeys(job: Pull, revision: number): Promise<Mirror> {
   const { session, prefix, lockKeys } = job;
   const mirror = new Mirror(job);
   const progress = new Progress(new Output(process.stderr));
-  const candidates = new Map<string, number>();
+  const candidates = new Map<string, Candidate>();
   let total = 0;
   try {
     for await (const state of keysAt(senderOf(session), { prefix, revision })) {
       const { key, value, lease, modRevision } = state;
       mirror.set(key.slice(prefix.length), Buffer.from(value, "latin1"));
-      if (lease !== null && mayBeLockKey(key)) candidates.set(key, modRevision);
+      if (lease !== null && mayBeLockKey(key)) {
+        candidates.set(key, { modRevision, hasValue: value !== "" });
+      }
       progress.show(`reading ${pluralize(++total, "key")}`);
     }
   } finally {
     progress.end();
   }
-  for (const key of await lockKeys.among(candidates, revision)) {
-    mirror.set(key.slice(prefix.length), "lock");
+  for (const [key, reason] of await lockKeys.among(candidates, revision)) {
+    mirror.set(key.slice(prefix.length), reason);
   }
   return mirror;
 }

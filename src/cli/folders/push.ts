@@ -69,8 +69,8 @@ interface Comparison {
   readonly revision: number;
   readonly steps: readonly Step[];
   readonly transactions: readonly (readonly Step[])[];
-  /** Whether a file is skipped, because its key belongs to a lock. */
-  readonly skipsFile: boolean;
+  /** Whether it skips a file whose key belongs to a lock, or a key that may be an ordinary one. */
+  readonly isPartial: boolean;
 }
 
 /** The revisions before the first write and after the last one. */
@@ -102,7 +102,7 @@ export async function push(
     diffLabel: flags.diff === true ? "file" : null,
     check: () => check(job, comparison),
   };
-  const exitCode = comparison.skipsFile ? EXIT.partly : EXIT.done;
+  const exitCode = comparison.isPartial ? EXIT.partly : EXIT.done;
   if (flags.dryRun === true) {
     const counts = await preview(plan, session.output);
     const summary = { prefix: given.prefix, ...countFields(counts), dry_run: true };
@@ -132,10 +132,11 @@ async function compare(job: Push): Promise<Comparison> {
     steps.push(step);
   }
   const transactions = transactionsOf(steps.filter(({ action }) => action !== "skip"));
-  const skipsFile = steps.some(
-    ({ action, key }) => action === "skip" && content.files.has(key.slice(prefix.length)),
-  );
-  return { revision, steps, transactions, skipsFile };
+  const isPartial = steps.some(({ action, key, reason }) => {
+    const hasFile = content.files.has(key.slice(prefix.length));
+    return action === "skip" && (hasFile || reason === "maybe_lock");
+  });
+  return { revision, steps, transactions, isPartial };
 }
 
 async function* filesAsKeys(

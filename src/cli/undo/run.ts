@@ -157,7 +157,7 @@ async function write(job: Undo, readSteps: () => Steps, signal: AbortSignal): Pr
   try {
     for await (const { step, result } of applySteps(send, readSteps, { isAtomic: job.isAtomic })) {
       count(counts, step, result);
-      isPartial ||= result === "changed" || result === "too_large" || result === "lease_denied";
+      isPartial ||= result !== "done" && result !== "lock" && result !== "lease_ended";
       if (result === "done") progress.show(pluralize(writesOf(counts), "key"));
       else {
         progress.end();
