@@ -18,6 +18,7 @@ const ACTIONS = {
   update: (keys) => `Write the earlier value of ${keys}.`,
   delete: (keys) => `Delete ${keys} that did not exist then.`,
   lock: (keys) => `Leave out ${keys} of locks and elections.`,
+  maybe_lock: (keys) => `Leave out ${keys} that may belong to a lock or an election.`,
   lease_ended: (keys) => `Leave out ${keys} whose lease or TTL has ended.`,
 };
 

@@ -13,6 +13,7 @@ const OPEN_STEPS_MAX = 3;
 const KINDS = { create: "restored", update: "reverted", delete: "deleted" };
 const REASONS = {
   lock: "lock or election",
+  maybe_lock: "may be a lock or election",
   changed: "changed meanwhile",
   lease_ended: "lease or TTL ended",
   lease_denied: "no access to its lease",
