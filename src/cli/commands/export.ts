@@ -1,7 +1,6 @@
 /** `quorate export`: prints the keys at one revision, in the format of `quorate import json`. */
 import { Buffer } from "node:buffer";
 import type { Command } from "commander";
-import type { QuorateClient } from "../../client/index.ts";
 import type { GatewayKey, KeysPage } from "../etcd-gateway.ts";
 import { CommandError, EXIT_CODES, interruptible } from "../exit.ts";
 import { noLeaderError } from "../no-leader.ts";
@@ -10,6 +9,7 @@ import { historyAt } from "../history/revision-times.ts";
 import { truncate, type ListItem, Output, valueToJson } from "../output.ts";
 import { writeStandardOutput } from "../output-file.ts";
 import { Progress } from "../progress.ts";
+import { type ExportPage, remainingTtls } from "../remaining-ttls.ts";
 import {
   type CommonOptions,
   type Session,
@@ -67,24 +67,21 @@ async function explainFailure(
 
 /** Prints the keys with a prefix. Rejects with CommandError or QuorateError. */
 async function exportKeys(
-  { access, caller, client, output }: Session,
+  { access, caller, output }: Session,
   { prefix, at }: { readonly prefix: string; readonly at: Date | undefined },
   signal: AbortSignal,
 ): Promise<void> {
   const revision = at === undefined ? 0 : (await historyAt(caller, { at }, "at")).revision;
-  // Uses the etcd gateway, because only its range responses include each key's lease.
   const pages = pagesOf(access, { prefix, revision }, signal);
   const progress = new Progress(new Output(process.stderr));
-  let leases: ReadonlyMap<string, number> | null = null;
   let count = 0;
-  for await (const keys of pages) {
-    if (keys.some(({ lease }) => lease !== undefined)) {
-      leases ??= await remainingLeaseTtls(client, signal);
-    }
+  for await (const found of pages) {
+    const { keys } = found;
+    const ttls = await remainingTtls(caller, found, signal);
     // Each page is one awaited write, so that a slow reader applies back pressure.
     let text = "";
     const page = { isTTY: process.stdout.isTTY, write: (part: unknown) => (text += String(part)) };
-    new Output(page, output.format).lines(keys.flatMap((key) => lineOf(key, leases) ?? []));
+    new Output(page, output.format).lines(keys.flatMap((key) => lineOf(key, ttls) ?? []));
     await writeStandardOutput(text, signal);
     count += keys.length;
     // The progress line would garble keys that are printed to the same terminal.
@@ -99,7 +96,7 @@ async function* pagesOf(
   access: Session["access"],
   { prefix, revision: wantedRevision }: { readonly prefix: string; readonly revision: number },
   signal: AbortSignal,
-): AsyncGenerator<readonly GatewayKey[]> {
+): AsyncGenerator<ExportPage> {
   // Imported here, as the server and --help start faster without undici.
   const { createGatewayClient, gatewayPrefixRange, keyAfter } = await import("../etcd-gateway.ts");
   const gateway = createGatewayClient(access);
@@ -114,7 +111,7 @@ async function* pagesOf(
     const page = await gateway.call<KeysPage>("kv/range", request, { signal });
     revision ||= Number(page.header.revision);
     const { kvs = [] } = page;
-    yield kvs;
+    yield { prefix, revision, keys: kvs };
     const last = kvs.at(-1);
     if (page.more !== true || last === undefined) return;
     count += kvs.length;
@@ -123,26 +120,15 @@ async function* pagesOf(
   }
 }
 
-/** Returns each lease's remaining milliseconds by decimal ID, as large IDs arrive as strings. */
-async function remainingLeaseTtls(
-  client: QuorateClient,
-  signal: AbortSignal,
-): Promise<ReadonlyMap<string, number>> {
-  const left = new Map<string, number>();
-  for await (const { id, leftMs } of client.leases.list({ signal })) left.set(String(id), leftMs);
-  return left;
-}
-
 /** Formats one key. Returns null if its lease has expired since the key was read. */
 function lineOf(
   { key, value = "", lease }: GatewayKey,
-  leases: ReadonlyMap<string, number> | null,
+  ttls: ReadonlyMap<string, number>,
 ): ListItem | null {
   const name = valueToJson(Buffer.from(key, "base64"));
   const encoding = name.encoding === undefined ? {} : { key_encoding: name.encoding };
   const content = valueToJson(Buffer.from(value, "base64"));
-  // Lease IDs are signed in the etcd API, and unsigned in the HTTP API.
-  const ttlMs = lease === undefined ? null : leases?.get(String(BigInt.asUintN(64, BigInt(lease))));
+  const ttlMs = lease === undefined ? null : ttls.get(key);
   if (ttlMs === undefined) return null;
   return {
     row: { key: name.value, value: truncate(content.value), ttl_ms: ttlMs },
