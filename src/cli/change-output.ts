@@ -6,6 +6,7 @@ import {
   displayKey,
   displayValue,
   entryToJson,
+  keyBytes,
   keyToJson,
   type Output,
   truncate,
@@ -33,8 +34,7 @@ const COLOURS: Readonly<Record<WatchEventKind, Colour>> = {
 export function formatChange(event: Change, options: ChangeFormat) {
   const { previous } = options;
   const values = [event.type === "put" ? event : null, ...(previous ? [event.previous] : [])];
-  const texts = values.map((entry) => entry && displayValue(entry.bytes));
-  const raw = [event.revision, event.type, event.key, ...texts];
+  const raw = [event.revision, event.type, keyBytes(event), ...values.map((entry) => entry?.bytes)];
   return { text: textOf(event, options), data: dataOf(event, previous), raw };
 }
 

@@ -1,5 +1,5 @@
 /** Formats the output of commands: by default, text at a terminal and JSON in a pipe. */
-import { oneLine } from "../lib/text.ts";
+import { escapeCharacter, oneLine } from "../lib/text.ts";
 import { Buffer, isUtf8 } from "node:buffer";
 import { styleText } from "node:util";
 import type { Entry, NamedKey } from "../client/index.ts";
@@ -142,11 +142,28 @@ export class Output {
   }
 }
 
-/** Formats a raw field without tabs or line feeds. Null is empty; lists are comma-separated. */
+/**
+ * Formats a raw field without tabs or line feeds. Null is empty; lists are comma-separated. Every
+ * backslash starts an escape, so callers pass text and bytes that are not escaped yet.
+ */
 function rawField(value: unknown): string {
-  if (Array.isArray(value)) return value.map(rawField).join(",");
+  if (Array.isArray(value)) {
+    return value.map((item) => rawField(item).replaceAll(",", escapeCharacter)).join(",");
+  }
   if (value === null || value === undefined) return "";
-  return oneLine(typeof value === "string" ? value : JSON.stringify(value));
+  if (value instanceof Uint8Array) return escapeBytes(value);
+  const text = typeof value === "string" ? value : JSON.stringify(value);
+  return oneLine(text.replaceAll("\\", "\\\\"));
+}
+
+/** Writes bytes as one line of text, from which they can be recovered. */
+export function escapeBytes(bytes: Uint8Array): string {
+  const doubled = Buffer.from(bytes).toString("latin1").replaceAll("\\", "\\\\");
+  return oneLine(displayValue(Buffer.from(doubled, "latin1")));
+}
+
+export function keyBytes({ key, keyEncoding }: NamedKey): Uint8Array {
+  return Buffer.from(key, keyEncoding);
 }
 
 /** A key for a table, in which base64 would look like another key. */
@@ -201,16 +218,15 @@ export function decodeUtf8(bytes: Uint8Array): string | null {
 
 /** Formats an entry as a list item. `ttl` adds the remaining TTL, which JSON always includes. */
 export function entryToListItem(entry: Entry, { keysOnly = false, ttl = false } = {}): ListItem {
-  const { key, version, modRevision: revision, ttlMs = null } = entry;
-  const value = displayValue(entry.bytes);
+  const { version, modRevision: revision, ttlMs = null } = entry;
   return {
     row: {
       key: displayKey(entry),
-      ...(!keysOnly && { value: truncate(value), version, revision }),
+      ...(!keysOnly && { value: truncate(displayValue(entry.bytes)), version, revision }),
       ...(ttl && { ttl: ttlMs === null ? null : formatTimeLeft(ttlMs) }),
     },
     data: entryToJson(entry, { keysOnly }),
-    raw: [key, ...(keysOnly ? [] : [value]), ...(ttl ? [ttlMs] : [])],
+    raw: [keyBytes(entry), ...(keysOnly ? [] : [entry.bytes]), ...(ttl ? [ttlMs] : [])],
   };
 }
 

@@ -144,23 +144,30 @@ export function formatStep(
   result: StepResult,
 ): Result {
   if (result !== "done") return formatSkip(key, result, REASONS[result]);
-  const { named, name } = formatKey(key);
-  return { text: `${action} ${name}`, data: { ...named, action }, raw: [action, name] };
+  const { named, name, bytes } = formatKey(key);
+  return { text: `${action} ${name}`, data: { ...named, action }, raw: [action, bytes] };
 }
 
 /** `reason` is a word for programs, and `explanation` its text. */
 export function formatSkip(key: string, reason: string, explanation: string): Result {
-  const { named, name } = formatKey(key);
+  const { named, name, bytes } = formatKey(key);
   const data = { ...named, action: "skip", reason };
-  return { text: `skip   ${name}: ${explanation}`, data, raw: ["skip", name, reason] };
+  return { text: `skip   ${name}: ${explanation}`, data, raw: ["skip", bytes, reason] };
 }
 
-/** Formats a key, which is a byte string, for JSON and as text. */
-function formatKey(key: string): { readonly named: Result["data"]; readonly name: string } {
+/** A key for JSON, as text, and for the raw format. */
+interface FormattedKey {
+  readonly named: Result["data"];
+  readonly name: string;
+  readonly bytes: Uint8Array;
+}
+
+/** `key` is a byte string. */
+function formatKey(key: string): FormattedKey {
   const bytes = Buffer.from(key, "latin1");
   const { value, encoding } = valueToJson(bytes);
   const named = { key: value, ...(encoding && { key_encoding: encoding }) };
-  return { named, name: oneLine(displayValue(bytes)) };
+  return { named, name: oneLine(displayValue(bytes)), bytes };
 }
 
 export function planText(

@@ -66,7 +66,7 @@ function printUsage({ children, omitted, ...sums }: Usage, output: Output): void
       return {
         row: { prefix, keys, bytes: formatSize(bytes), history: formatSize(historyBytes) },
         data: { ...prefixToJson(child), keys, bytes, history_bytes: historyBytes, is_key: isKey },
-        raw: [prefix, keys, bytes, historyBytes],
+        raw: [prefixBytes(child), keys, bytes, historyBytes],
       };
     }),
   );
@@ -78,6 +78,10 @@ function printUsage({ children, omitted, ...sums }: Usage, output: Output): void
 /** The text of a prefix, with escapes if it is not UTF-8. */
 export function displayPrefix({ prefix, keyEncoding }: NamedPrefix): string {
   return keyEncoding === undefined ? prefix : displayValue(Buffer.from(prefix, keyEncoding));
+}
+
+export function prefixBytes({ prefix, keyEncoding }: NamedPrefix): Uint8Array {
+  return Buffer.from(prefix, keyEncoding);
 }
 
 /** A prefix for JSON, in base64 if it is not UTF-8. */

@@ -125,14 +125,15 @@ function lineOf(
   { key, value = "", lease }: GatewayKey,
   ttls: ReadonlyMap<string, number>,
 ): ListItem | null {
-  const name = valueToJson(Buffer.from(key, "base64"));
+  const [keyBytes, valueBytes] = [Buffer.from(key, "base64"), Buffer.from(value, "base64")];
+  const name = valueToJson(keyBytes);
   const encoding = name.encoding === undefined ? {} : { key_encoding: name.encoding };
-  const content = valueToJson(Buffer.from(value, "base64"));
+  const content = valueToJson(valueBytes);
   const ttlMs = lease === undefined ? null : ttls.get(key);
   if (ttlMs === undefined) return null;
   return {
     row: { key: name.value, value: truncate(content.value), ttl_ms: ttlMs },
     data: { key: name.value, ...encoding, ...content, ...(ttlMs !== null && { ttl_ms: ttlMs }) },
-    raw: [name.value, content.value],
+    raw: [keyBytes, valueBytes],
   };
 }

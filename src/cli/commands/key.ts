@@ -156,7 +156,7 @@ async function put(
     ...(before !== undefined && { prev: before === null ? null : entryToJson(before) }),
   };
   const text = `${key} is set: version ${version}, revision ${revision}${previousText(before)}`;
-  output.print(text, data, before ? [revision, displayValue(before.bytes)] : [revision]);
+  output.print(text, data, before ? [revision, before.bytes] : [revision]);
 }
 
 async function increment({ client, output }: Session, key: string, by?: number): Promise<void> {

@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError } from "commander";
 import type { Quota } from "../../client/index.ts";
 import { parseSize } from "../../lib/parse.ts";
 import { integerParser } from "../argument-parsers.ts";
-import { displayPrefix, prefixToJson } from "./du.ts";
+import { displayPrefix, prefixBytes, prefixToJson } from "./du.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import type { ListItem } from "../output.ts";
 import { addSubcommand, sessionAction, type Session, warnIfEmpty } from "../session.ts";
@@ -106,6 +106,6 @@ function toListItem(quota: Quota): ListItem {
       fullest: child,
     },
     data: { ...prefixToJson(quota), ...figures, used, fullest: fullest && prefixToJson(fullest) },
-    raw: [prefix, ...Object.values(figures), used, child],
+    raw: [prefixBytes(quota), ...Object.values(figures), used, fullest && prefixBytes(fullest)],
   };
 }

@@ -53,7 +53,7 @@ export function printResult({ output, folder }: Reported, round: Round): void {
 export function printPlan({ output, folder }: Reported, round: Round): void {
   for (const { name, action } of changesOf(round.plan)) {
     const file = folder.display(name);
-    output.print(`${action} ${oneLine(file)}`, { file, action }, [action, file]);
+    output.print(`${action} ${oneLine(file)}`, { file, action }, [action, folder.pathOf(name)]);
   }
   const counts = countsOf(round);
   const [path, { revision }] = [folder.display(""), round];
