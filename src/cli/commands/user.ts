@@ -3,6 +3,7 @@ import { Argument, type Command, InvalidArgumentError, Option } from "commander"
 import type { Permission, PermissionRange, Role, User } from "../../client/index.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { readName } from "../argument-parsers.ts";
+import { describeRights } from "../permission-text.ts";
 import {
   addSubcommand,
   type CommonOptions,
@@ -92,7 +93,7 @@ function addRoles(roles: Command): void {
   addSubcommand(roles, "list", ["List all roles.", "list"]).action(
     sessionAction("read", async ({ client, output }) => {
       const lines = (await client.users.roles()).map((role) => {
-        const row = { name: role.name, rights: rightsOf(role) };
+        const row = { name: role.name, rights: describeRights(role) };
         return { row, data: { ...role }, raw: Object.values(row) };
       });
       output.lines(lines);
@@ -212,16 +213,6 @@ function printUser({ output }: Session, user: User): void {
 }
 
 function printRole({ output }: Session, role: Role): void {
-  const rights = rightsOf(role);
+  const rights = describeRights(role);
   output.print(`${role.name}: ${rights}`, { ...role }, [role.name, rights]);
-}
-
-function rightsOf({ permissions, operator }: Role): string {
-  const rights = permissions.map(({ right, ...range }) => {
-    if ("prefix" in range) return `${right} ${range.prefix}*`;
-    if ("key" in range) return `${right} ${range.key}`;
-    return `${right} ${range.start} to ${range.end ?? "the last key"}`;
-  });
-  const all = operator ? [...rights, "operate the cluster"] : rights;
-  return all.length === 0 ? "no permissions" : all.join(", ");
 }
