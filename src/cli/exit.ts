@@ -9,7 +9,7 @@ export const EXIT = {
   usage: 2,
   /** The command failed, and definitely changed nothing. */
   failed: 3,
-  /** The write may have been applied. */
+  /** The write may have been applied, or it was applied and its result is unknown. */
   unknown: 4,
   /** The lock was lost while the command ran. */
   lockLost: 5,
@@ -24,7 +24,7 @@ export const EXIT = {
 /** The last section of most commands' help. */
 export const EXIT_CODES = `
 Exit codes: 0 success; 1 not found, or a condition failed; 2 usage error; 3 failed, not applied;
-4 outcome unknown, may have been applied.`;
+4 applied or possibly applied, but the result is unknown.`;
 
 /** A command that failed. The message is one line, and says what to do. */
 export class CommandError extends Error {

@@ -177,11 +177,23 @@ export function sessionAction<Args extends unknown[]>(
 
 /** Converts a client error to a one-line CommandError with a hint. */
 function commandError(error: QuorateError, commandKind: CommandKind): CommandError {
+  if (error.outcome === "applied") return appliedError(error);
   const isUnknown = error.outcome === "unknown" && commandKind in UNKNOWN_OUTCOME_ADVICE;
   const text = isUnknown
     ? `${error.message}; ${UNKNOWN_OUTCOME_ADVICE[commandKind]}`
     : messageWithHint(error);
   return new CommandError(oneLine(text), exitCodeFor(error, isUnknown));
+}
+
+/** Describes a write whose retry could not return the values that the write has read. */
+function appliedError({ details: { revision, succeeded } }: QuorateError): CommandError {
+  const subject =
+    succeeded === undefined
+      ? "the write was"
+      : `the comparisons ${succeeded ? "held" : "failed"}, and that branch was`;
+  const problem = "but the values that it read are no longer available";
+  const text = `${subject} applied at revision ${revision}, ${problem}: do not repeat the write`;
+  return new CommandError(text, EXIT.unknown);
 }
 
 /** Returns the error's message, followed by its hint if there is one. */

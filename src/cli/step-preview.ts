@@ -17,6 +17,7 @@ import { isConfirmed } from "./input.ts";
 import { displayValue, Output, type Result, valueToJson } from "./output.ts";
 import type { Session } from "./session.ts";
 import { pluralize } from "./units.ts";
+import { acceptWithoutValues } from "./without-values.ts";
 
 export type Steps = AsyncIterable<Step> | Iterable<Step>;
 
@@ -61,7 +62,8 @@ export function senderOf(
   return (method, path, json) => {
     const kind = path === "/v1/txn" ? txnKind : "read";
     const timeoutMs = caller.timeoutMs + (mayExtendTimeout ? extraTimeMs(bytesWrittenBy(json)) : 0);
-    return caller.call({ kind, method, path, ...(json && { json }) }, { timeoutMs });
+    const call = { kind, method, path, ...(json && { json }) } as const;
+    return caller.call(call, { timeoutMs }).catch(acceptWithoutValues);
   };
 }
 

@@ -32,8 +32,8 @@ Examples:
    "success": [{"put": {"key": "deployed", "value": "v2"}}]}
   END'
 
-Exit codes: 0 the comparisons held; 1 they did not; 2 usage error; 3 failed, not applied; 4 outcome
-unknown, may have been applied.`;
+Exit codes: 0 the comparisons held; 1 they did not; 2 usage error; 3 failed, not applied; 4 applied
+or possibly applied, but the result is unknown.`;
 
 export function addTxnCommand(program: Command): void {
   const command = program

@@ -8,6 +8,7 @@ import { Progress } from "../progress.ts";
 import { TTL_MIN_MS } from "../../client/arguments.ts";
 import type { Session } from "../session.ts";
 import { pluralize } from "../units.ts";
+import { acceptWithoutValues } from "../without-values.ts";
 
 /** Below the server's limit, to keep the latency low for other writes. */
 const KEYS_PER_TXN = 100;
@@ -102,7 +103,9 @@ class Import {
     const call = { kind: "write", method: "POST", path: "/v1/txn" } as const;
     try {
       const json = { success: keys.map(putOf) };
-      await this.#session.caller.call({ ...call, json }, { signal: this.#signal });
+      await this.#session.caller
+        .call({ ...call, json }, { signal: this.#signal })
+        .catch(acceptWithoutValues);
       this.imported += keys.length;
       return null;
     } catch (error) {
