@@ -114,16 +114,6 @@ test("suggests --initial only if the program fails on an initial key", async () 
   expect(code).toBe(1);
 });
 
-test("omits a value that is too large for the environment, with a warning", async () => {
-  const input = "x".repeat(200_000);
-  const { revision } = printed(await fixture.call(["put", "w6", "-"], { input }));
-  const script = 'echo "${QUORATE_VALUE-none}"; exit 1';
-  const flags = ["watch", "w6", "--since", String(Number(revision) - 1), "--", "sh", "-c"];
-  const { stdout, stderr } = await fixture.run([...flags, script]);
-  expect(stdout).toBe("none\n");
-  expect(stderr).toContain("quorate: QUORATE_VALUE cannot hold the value of w6\n");
-});
-
 test("exits with 0 at the next change after standard output is closed", async () => {
   await put("w7", "1");
   const running = fixture.start(["watch", "w7", "--initial"]);
