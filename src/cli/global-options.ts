@@ -17,6 +17,23 @@ export function identityOption(): Option {
   return new Option("--identity <file>", "the secret keys of age for an encrypted backup");
 }
 
+/** Throws InvalidArgumentError if the command has a key for a backup, but reads the cluster. */
+export function requireBackupForIdentity(command: Command, flag: "from" | "file"): void {
+  const given = command.opts();
+  if (given["identity"] === undefined || given[flag] !== undefined) return;
+  throw new InvalidArgumentError(`--identity opens a backup: add --${flag}, or remove --identity`);
+}
+
+/** Adds `--raw`, which selects the raw format. Another `--output` would override it. */
+export function withRawOption(command: Command, about: string): Command {
+  const option = new Option("--raw", about).implies({ output: "raw" });
+  return command.addOption(option).hook("preAction", () => {
+    const { raw, output } = command.opts();
+    if (raw !== true || output === "raw") return;
+    throw new InvalidArgumentError(`--raw cannot be used with --output ${output}: remove one`);
+  });
+}
+
 /** A diff is for reading, often through a pager, so it is text in a pipe too. */
 export function diffOption(about: string): Option {
   return new Option("--diff", `${about}; implies --output table`).implies({ output: "table" });

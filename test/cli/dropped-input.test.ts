@@ -1,5 +1,7 @@
 /** No command drops a part of its input, or reads it as something else. */
+import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { CliFixture, UNREACHABLE_URL } from "./fixture.ts";
 import { printed } from "./run.ts";
 
@@ -53,7 +55,70 @@ test.each([
   ["del k a/1", "too many arguments"],
   ["undo a/ --to '' --yes", "Use a time"],
   ["undo --exact '' --to 2 --yes", "must not be empty"],
+  ["put k w --lease 1 --lease 2", "only once"],
+  ["put k w --lease 1 --ttl 5", "cannot be used with"],
+  ["put k w --lease 1 --keep-ttl", "cannot be used with"],
+  ["put k w --lease 0", "whole number"],
+  ["put k w --ttl 0", "duration"],
+  ["txn --file a.json --file b.json", "only once"],
+  ["txn --file ''", "must not be empty"],
+  ["txn a.json", "too many arguments"],
+  [`${FROM_ETCD} --from ${UNREACHABLE_URL}0`, "only once"],
+  ["get k --revision ''", "whole number"],
+  ["get k --at ''", "Use a time"],
+  ["get k --at 1s --revision 2", "cannot be used with"],
+  ["get k --raw --ttl", "cannot be used with"],
+  ["get k --raw -o json", "cannot be used with"],
+  ["token create --raw -o json", "cannot be used with"],
+  ["token create --ttl ''", "duration"],
+  ["token create --for ''", "must not be empty"],
+  ["list a/ b/", "too many arguments"],
+  ["list --limit ''", "whole number"],
+  ["list --count --limit 1", "cannot be used with"],
+  ["export a/ b/", "too many arguments"],
+  ["export --at ''", "Use a time"],
+  ["history k --since ''", "Use a time"],
+  ["history k --from ''", "must not be empty"],
+  ["history k --identity key.txt", "add --from"],
+  ["undo a/ --from '' --to 2 --yes", "must not be empty"],
+  ["undo a/ --identity key.txt --to 2 --yes", "add --from"],
+  ["du --file ''", "must not be empty"],
+  ["du --identity key.txt", "add --file"],
+  ["push . '' --yes", "with a slash"],
+  ["pull a/ . --exclude ''", "must not be empty"],
+  ["pull a/ . --watch --revision 2", "cannot be used with"],
+  ["watch k --since ''", "whole number"],
+  ["watch k --events ''", "Use put"],
+  ["watch k --since 99 --no-value", "after --"],
+  ["watch k --since 99 --prev -- true", "cannot get previous values"],
+  ["lock l --ttl '' -- true", "duration"],
+  ["lock list --owner ann", "lock list has no --owner"],
+  ["lock list --ttl 1m", "lock list has no --ttl"],
+  ["lease grant ''", "duration"],
+  ["lease revoke 1 2", "too many arguments"],
+  ["quota set a/ --bytes '' --keys 9", "Use a size"],
+  ["compact ''", "whole number"],
+  ["user set ann --role ''", "must not be empty"],
+  ["role grant r read '' --exact", "must not be empty"],
+  ["role grant r read a --end b --end z", "only once"],
 ])("%s is refused", (line, text) => expectRefusal(line, usageError(text)));
+
+test("--if-revision 0 writes only a missing key", async () => {
+  await expectRefusal("put k w --if-revision 0", { code: 1 });
+  expect(printed(await call("put new v --if-revision 0"))).toMatchObject({ version: 1 });
+});
+
+test("inspect refuses a range of entries for a file that has no log", async () => {
+  const file = join(temporaryFolder(), "keys.backup");
+  await call(`backup ${file}`);
+  await expectRefusal(`inspect ${file} --from 2`, usageError("only for a data directory"));
+  await expectRefusal(`inspect ${file} --to 2`, usageError("only for a data directory"));
+});
+
+test("role set keeps each right that it is given for one prefix", async () => {
+  const { permissions } = printed(await call("role set both --read a/ --write a/"));
+  expect(JSON.stringify(permissions)).toMatch(/read.*write/);
+});
 
 test.each(["--if-version 9 --if-revision 2", "--if-version 1 --if-revision 9"])(
   "put %s checks both conditions",
@@ -74,6 +139,12 @@ test.each([
   ['{"success": [{"delete_prefix": {"prefix": ""}}]}', "prefix"],
   ['{"success": [{"delete_prefix": {"prefix": null}}]}', "received null"],
   ['{"success": [{"delete": {"key": "k"}, "get": {"key": "k"}}]}', "an operation is one of"],
+  [`{"compares": [{"key": "k", "version": 9}], ${PUT}}`, "compares"],
+  [`{"compare": [{"key": "k", "version": 1, "modRevision": 9}], ${PUT}}`, "modRevision"],
+  ['{"success": [{"put": {"key": "k", "value": "w", "ttl_seconds": 5}}]}', "ttl_seconds"],
+  ['{"success": [{"put": {"key": "k", "value": "w"}, "ttl": 5}]}', "ttl"],
+  ['{"success": [{"delete": {"key": "k", "if_version": 9}}]}', "if_version"],
+  [`{${PUT}} {"compare": [{"key": "k", "version": 9}]}`, "JSON"],
 ])("the transaction %s is refused", (json, text) => expectRefusal("txn", usageError(text), json));
 
 test.each([

@@ -52,7 +52,7 @@ test.for([
   const since = (await put(key, "ann")) - 1;
   await put(key, value);
   await cli.call(["del", key]);
-  const stopped = await cli.run(["watch", key, "--since", String(since), ...PROGRAM], INHERITED);
+  const stopped = await cli.start(["watch", key, "--since", String(since), ...PROGRAM]).ended;
   expect(stopped).toMatchObject({ code: 3, stdout: `put ${key}=ann\n` });
   expect(stopped.stderr).toMatch(new RegExp(`--no-value.*resume with --since ${since + 1}\n$`));
   const flags = ["--since", String(since), "--no-value"];
@@ -79,7 +79,8 @@ test.for([
   await cli.call(["import", "json", "-"], { input: JSON.stringify(entry) });
   const flags = ["--prefix", `${name}/`, "--initial", "--no-value"];
   const stderr = expect.stringMatching(/QUORATE_KEY cannot hold.*--output json/);
-  expect(await cli.run(["watch", ...flags, ...PROGRAM])).toEqual({ code: 3, stdout: "", stderr });
+  const running = cli.start(["watch", ...flags, ...PROGRAM]);
+  expect(await running.ended).toEqual({ code: 3, stdout: "", stderr });
 });
 
 /** Starts a watch, and makes it miss the delete of `a`. */

@@ -1,9 +1,9 @@
 /** `quorate du`: shows which prefixes use the space, in a cluster or in a file. */
 import { type Command, Option } from "commander";
 import type { NamedPrefix, Usage } from "../../client/index.ts";
-import { integerParser } from "../argument-parsers.ts";
+import { integerParser, readName } from "../argument-parsers.ts";
 import { explainSpace, spaceOfCluster } from "../du-space.ts";
-import { identityOption } from "../global-options.ts";
+import { identityOption, requireBackupForIdentity } from "../global-options.ts";
 import { checkArguments } from "../input.ts";
 import { runOffline } from "../offline-command.ts";
 import { displayValue, type Output } from "../output.ts";
@@ -29,13 +29,18 @@ export function addDuCommand(program: Command): void {
         .default(1)
         .argParser(integerParser(1, DEPTH_MAX)),
     )
-    .option("--file <path>", "load a backup or an etcd snapshot into memory, without a server")
+    .option(
+      "--file <path>",
+      "load a backup or an etcd snapshot into memory, without a server",
+      readName,
+    )
     .addOption(identityOption());
   withExamples(
     command,
     "quorate du /registry/",
     "quorate du /registry/ --depth 2 --file etcd-snapshot.db",
   ).action((given: string | undefined, { depth, file, identity, ...flags }: Flags) => {
+    requireBackupForIdentity(command, "file");
     const query = { prefix: given ?? "", depth, limit: CHILDREN_MAX };
     const isOverview = ({ format }: Output): boolean => query.prefix === "" && format === "table";
     if (file === undefined) {

@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import { integerParser, onlyOnce, readName } from "../argument-parsers.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { diffOption, identityOption } from "../global-options.ts";
+import { diffOption, identityOption, requireBackupForIdentity } from "../global-options.ts";
 import type { HistoryQuery } from "../history/sources.ts";
 import { checkArguments } from "../input.ts";
 import { runOffline } from "../offline-command.ts";
@@ -35,7 +35,11 @@ export function addHistoryCommand(program: Command): void {
     )
     .option("--prev", "also show previous values")
     .addOption(diffOption("show each change as a unified diff"))
-    .option("--from <backup>", "read a backup, an etcd snapshot or a --backup-to location")
+    .option(
+      "--from <backup>",
+      "read a backup, an etcd snapshot or a --backup-to location",
+      readName,
+    )
     .addOption(identityOption());
   withExamples(
     command,
@@ -47,6 +51,7 @@ export function addHistoryCommand(program: Command): void {
     if ((key === undefined) === (flags.prefix === undefined)) {
       throw new CommandError("specify either a key or --prefix", EXIT.usage);
     }
+    requireBackupForIdentity(command, "from");
     const options = { ...flags, key };
     const query = { ...options, prev: flags.prev === true || flags.diff === true };
     // Imported here, as the other commands start faster without them.

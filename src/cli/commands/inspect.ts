@@ -1,6 +1,6 @@
 /** `quorate inspect`: shows a data directory, also while its node runs, or checks backups. */
 import { type Command, Option } from "commander";
-import { EXIT } from "../exit.ts";
+import { CommandError, EXIT } from "../exit.ts";
 import { identityOption, outputOption } from "../global-options.ts";
 import { printEtcdSnapshotReport } from "../inspect/etcd-output.ts";
 import type { OutputFlags } from "../output.ts";
@@ -51,21 +51,32 @@ export function addInspectCommand(program: Command): void {
     .addHelpText("after", NOTES)
     .action((path: string, { from, to, identity, ...flags }: Flags) => {
       return runOffline(flags, async (output) => {
+        const refuseEntries = (): void => {
+          if (from === undefined && to === undefined) return;
+          const advice = "to see the changes in a backup, use quorate history --from";
+          const text = `--from and --to select entries only for a data directory: ${advice}`;
+          throw new CommandError(text, EXIT.usage);
+        };
         // Imported here, as the other commands start faster without them.
         const { isLocation, printLocation } = await import("../inspect/location.ts");
         if (isLocation(path)) {
+          refuseEntries();
           if (await printLocation(path, identity, output)) process.exitCode = EXIT.no;
           return;
         }
         const { inspectEtcdSnapshot } = await import("../../server/bootstrap/swap/etcd-check.ts");
         const report = await inspectEtcdSnapshot(path);
         if (report !== null) {
+          refuseEntries();
           printEtcdSnapshotReport(path, report, output);
           if (report.problem !== null) process.exitCode = EXIT.no;
           return;
         }
         const { inspectBackup, isBackupFile } = await import("../inspect/backup.ts");
-        if (isBackupFile(path)) return inspectBackup(path, identity, output);
+        if (isBackupFile(path)) {
+          refuseEntries();
+          return inspectBackup(path, identity, output);
+        }
         const { inspect } = await import("../../server/bootstrap/inspect.ts");
         const { printDirectoryReport: show } = await import("../inspect/directory-output.ts");
         const found = inspect(path);

@@ -3,6 +3,7 @@ import { type Command, Option } from "commander";
 import type { Entry, PutOptions, ReadOptions, Value } from "../../client/index.ts";
 import { entryToJson, entryToListItem, displayValue, valueToJson } from "../output.ts";
 import { CommandError, EXIT } from "../exit.ts";
+import { withRawOption } from "../global-options.ts";
 import { readAll, standardInput } from "../input.ts";
 import { keyArgument, readLeaseId, readTtl, integerParser, onlyOnce } from "../argument-parsers.ts";
 import {
@@ -49,10 +50,10 @@ function addGet(program: Command): void {
         "lease relies on bounded clock drift; stale reads one node and needs no quorum",
       ).choices(["linearizable", "lease", "stale"]),
     )
-    .option("--ttl", "show the key with its remaining time to live")
     .addOption(
-      new Option("--raw", "print only the value, byte for byte").implies({ output: "raw" }),
+      new Option("--ttl", "show the key with its remaining time to live").conflicts("raw"),
     );
+  withRawOption(command, "print only the value, byte for byte");
   withExamples(
     command,
     "quorate get greeting",
@@ -75,10 +76,10 @@ function addPut(program: Command): void {
     .addOption(
       new Option(
         "--keep-ttl",
-        "keep the key's time to live or lease; a new key gets none",
+        "keep the key's time to live or lease; fails if the key does not exist",
       ).conflicts(["ttl", "lease"]),
     )
-    .option("--lease <id>", "attach the key to this lease", readLeaseId)
+    .option("--lease <id>", "attach the key to this lease", onlyOnce(readLeaseId))
     .option(
       "--if-version <n>",
       "only if the key has this version; 0: it must not exist",
@@ -86,8 +87,8 @@ function addPut(program: Command): void {
     )
     .option(
       "--if-revision <n>",
-      "only if the key has this mod revision",
-      onlyOnce(integerParser(1)),
+      "only if the key has this mod revision; 0: it must not exist",
+      onlyOnce(integerParser(0)),
     )
     .option("--prev", "also print the previous value");
   withExamples(
@@ -143,7 +144,11 @@ async function put(
   { ttl: ttlMs, keepTtl, lease, ifVersion, ifRevision, prev: previous }: PutFlags,
 ): Promise<void> {
   prepareQuickExit();
-  const options = { ttlMs, keepTtl, lease, ifVersion, ifRevision, previous };
+  const conditions = {
+    ...(ifVersion !== undefined && { ifVersion }),
+    ...(ifRevision !== undefined && { ifRevision }),
+  };
+  const options = { ttlMs, keepTtl, lease, previous, ...conditions };
   const result = await client.put(key, value, options);
   const { version, revision } = result;
   const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value;

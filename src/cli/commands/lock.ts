@@ -83,6 +83,7 @@ export function addLockCommand(program: Command): void {
       const { before, after } = splitAtDashes(command.args, process.argv);
       // `quorate lock list -- program` takes a lock that is named list.
       if (before.length === 1 && name === "list" && after.length === 0) {
+        refuseLockOptions(command);
         return withSession(flags, "read", list);
       }
       if (before.length !== 1 || after.length === 0) {
@@ -93,6 +94,15 @@ export function addLockCommand(program: Command): void {
         return lockAndRun(session, { name, words: after }, flags);
       });
     });
+}
+
+/** `lock list` would ignore these options, although `--owner` looks like a filter. */
+function refuseLockOptions(command: Command): void {
+  const names = ["owner", "ttl", "wait", "grace"];
+  const given = names.find((name) => command.getOptionValueSource(name) === "cli");
+  if (given === undefined) return;
+  const advice = "remove it, or specify a program after -- to take a lock that is named list";
+  throw new CommandError(`lock list has no --${given}: ${advice}`, EXIT.usage);
 }
 
 function readWait(text: string): number {

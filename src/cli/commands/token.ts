@@ -1,7 +1,8 @@
 /** `quorate token …`: API tokens for programs. */
-import { type Command, Option } from "commander";
+import type { Command } from "commander";
 import type { Token } from "../../client/index.ts";
 import { readName, readTtl, formatExactDuration } from "../argument-parsers.ts";
+import { withRawOption } from "../global-options.ts";
 import {
   addSubcommand,
   type CommonOptions,
@@ -19,12 +20,11 @@ interface TokenFlags extends CommonOptions {
 export function addTokenCommands(program: Command): void {
   const tokens = program.command("token").description("Create, list and revoke API tokens.");
   const about = "Create a token. It is shown only once.";
-  addSubcommand(tokens, "create", [about, "create --for ci --purpose deploy"])
+  const createCommand = addSubcommand(tokens, "create", [about, "create --for ci --purpose deploy"])
     .option("--for <user>", "the owner of the token (default: the current user)", readName)
     .option("--purpose <text>", "a description, shown by token list")
-    .option("--ttl <time>", "time to live (default: 90d)", readTtl)
-    .addOption(new Option("--raw", "print only the token").implies({ output: "raw" }))
-    .action(sessionAction("write", create));
+    .option("--ttl <time>", "time to live (default: 90d)", readTtl);
+  withRawOption(createCommand, "print only the token").action(sessionAction("write", create));
   const lists = "List your tokens, or all tokens for root.";
   addSubcommand(tokens, "list", [lists, "list"]).action(sessionAction("read", list));
   addSubcommand(tokens, "revoke <id>", ["Revoke a token.", "revoke 3q2-7wAAbcde"]).action(

@@ -4,6 +4,7 @@ import { QuorateError } from "../../client/error.ts";
 import { InputError } from "../../lib/input-error.ts";
 import { jsonOrNull, parseJson } from "../../lib/json.nodejs.ts";
 import { decodeText, readFileBytes, toUtf8 } from "../../lib/text.nodejs.ts";
+import { onlyOnce, readName } from "../argument-parsers.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { isStandardInput, readAll, standardInput } from "../input.ts";
 import { repeatedFieldIn } from "../repeated-fields.ts";
@@ -39,7 +40,11 @@ export function addTxnCommand(program: Command): void {
   const command = program
     .command("txn")
     .description("Run an atomic transaction, read as JSON from standard input.")
-    .option("--file <path>", "read the transaction from this file; - is standard input");
+    .option(
+      "--file <path>",
+      "read the transaction from this file; - is standard input",
+      onlyOnce(readName),
+    );
   withCommonOptions(command)
     .addHelpText("after", NOTES)
     .action(async (flags: TxnFlags) => {

@@ -2,7 +2,7 @@
 import { Argument, type Command, InvalidArgumentError, Option } from "commander";
 import type { Permission, PermissionRange, Role, User } from "../../client/index.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { readName } from "../argument-parsers.ts";
+import { onlyOnce, readName } from "../argument-parsers.ts";
 import { describeRights } from "../permission-text.ts";
 import {
   addSubcommand,
@@ -38,7 +38,7 @@ export function addUserCommands(program: Command): void {
 function addUsers(users: Command): void {
   addSubcommand(users, "set <name>", ["Create or update a user.", "set ann --password --role app"])
     .option("--password", "prompt for a new password")
-    .option("--role <name>", "replace the user's roles; may be repeated", collectRepeated)
+    .option("--role <name>", "replace the user's roles; may be repeated", collectNames)
     .action(
       sessionAction(
         "write",
@@ -159,7 +159,11 @@ function withRange(command: Command): Command {
   return command
     .argument("<prefix>", "the key prefix; '' selects all keys")
     .addOption(new Option("--exact", "select this one key, not a prefix").conflicts("end"))
-    .option("--end <key>", "select the range from <prefix> up to, but not including, this key");
+    .option(
+      "--end <key>",
+      "select the range from <prefix> up to, but not including, this key",
+      onlyOnce(String),
+    );
 }
 
 function rangeOf(prefix: string, { exact, end }: RangeFlags): PermissionRange {
@@ -190,6 +194,10 @@ function throwNotFound(kind: "user" | "role", name: string): never {
 function collectRepeated(text: string, before: readonly string[] = []): readonly string[] {
   if (before.length >= 1_000) throw new InvalidArgumentError("At most 1,000 are allowed.");
   return [...before, text];
+}
+
+function collectNames(text: string, before?: readonly string[]): readonly string[] {
+  return collectRepeated(readName(text), before);
 }
 
 /**

@@ -45,7 +45,11 @@ export function addEtcdImport(group: Command): void {
   const command = group
     .command("etcd")
     .description("Copy keys, leases and users from a running etcd cluster.")
-    .requiredOption("--from <url,…>", "etcd's client URLs, with https:// for TLS", readEndpoints)
+    .requiredOption(
+      "--from <url,…>",
+      "etcd's client URLs, with https:// for TLS",
+      onlyOnce(readEndpoints),
+    )
     .addOption(user.env("QUORATE_FROM_USER"))
     .option("--from-cacert <file>", "CA certificate to verify etcd with (default: --cacert)")
     .option("--from-cert <file>", "client certificate for etcd (default: --cert)")

@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import { readName } from "../argument-parsers.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { diffOption, identityOption } from "../global-options.ts";
+import { diffOption, identityOption, requireBackupForIdentity } from "../global-options.ts";
 import { isStandardInput, requireTerminal } from "../input.ts";
 import {
   type CommonOptions,
@@ -51,7 +51,11 @@ export function addUndoCommand(program: Command): void {
       "the earlier state; latest for the end of an archive",
       readRestorePoint,
     )
-    .option("--from <backup>", "read it from a backup, an etcd snapshot or a --backup-to location")
+    .option(
+      "--from <backup>",
+      "read it from a backup, an etcd snapshot or a --backup-to location",
+      readName,
+    )
     .addOption(identityOption())
     .option("--dry-run", "list every change, and write nothing")
     .addOption(diffOption("show each change of the preview as a unified diff"))
@@ -69,6 +73,7 @@ export function addUndoCommand(program: Command): void {
       if ((to ?? "latest") === "latest" && from === undefined) {
         throw new CommandError("specify the earlier state with --to, --from or both", EXIT.usage);
       }
+      requireBackupForIdentity(command, "from");
       const hasDataOnStdin = from !== undefined && isStandardInput(from);
       if (!dryRun && !yes) requireTerminal({ hasDataOnStdin });
       // Imported here, as the other commands start faster without it.
