@@ -148,7 +148,7 @@ async function put(
     ...(ifVersion !== undefined && { ifVersion }),
     ...(ifRevision !== undefined && { ifRevision }),
   };
-  const options = { ttlMs, keepTtl, lease, previous, ...conditions };
+  const options = { ttlMs, keepTtl, lease, ...conditions, previous };
   const result = await client.put(key, value, options);
   const { version, revision } = result;
   const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value;
