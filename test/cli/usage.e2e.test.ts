@@ -34,7 +34,7 @@ test.each([
   [["put", "a", "1", "--ttl", "1ms"], "Use a duration from 100ms to 36600d."],
   [["put", "a", "1", "--ttl", "1s", "--lease", "1"], "cannot be used with option '--lease <id>'"],
   [["put", "a", "1", "--if-version", "1.5"], "Use a whole number from 0."],
-  [["put", "a", "1", "--if-revision", "0"], "Use a whole number from 1."],
+  [["put", "a", "1", "--if-revision", "-1"], "Use a whole number from 0."],
   [["increment", "a", "1e3"], "Use a whole number."],
   [["increment", "a", "9007199254740992"], "Use a whole number."],
   [["del"], "specify exactly one of a key, --prefix and --all"],
