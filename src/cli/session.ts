@@ -191,8 +191,9 @@ function appliedError({ details: { revision, succeeded } }: QuorateError): Comma
     succeeded === undefined
       ? "the write was"
       : `the comparisons ${succeeded ? "held" : "failed"}, and that branch was`;
-  const problem = "but the values that it read are no longer available";
-  const text = `${subject} applied at revision ${revision}, ${problem}: do not repeat the write`;
+  const applied = `${subject} applied at revision ${String(revision)}`;
+  const problem = "the values that it read are no longer available";
+  const text = `${applied}, but ${problem}: do not repeat the write`;
   return new CommandError(text, EXIT.unknown);
 }
 

@@ -55,7 +55,7 @@ test("a key that is rewritten during the export stays, and one whose lease ends 
         root.put("shop/b/session", "new", { ttlMs: HOUR_MS }),
         lease.revoke(),
       ]);
-      void interference.then(() => done());
+      void interference.finally(done);
     },
   });
   const options = { env: { ...SHOP.env, QUORATE_USER: "root:pw" }, pipe };

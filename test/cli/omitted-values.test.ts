@@ -1,7 +1,7 @@
 /** Commands whose write is a replay that cannot return the values that it has read. */
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
-import { createServer } from "node:http";
+import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -14,7 +14,7 @@ let cli: CliFixture;
 let proxyUrl: string;
 
 /** Responds to each write as a node does whose history no longer has the values. */
-const proxy = createServer(async (request, response) => {
+async function replay(request: IncomingMessage, response: ServerResponse): Promise<void> {
   const { method, url } = request;
   const body = method === "GET" ? undefined : await buffer(request);
   const headers = { "content-type": request.headers["content-type"] ?? "application/json" };
@@ -25,7 +25,9 @@ const proxy = createServer(async (request, response) => {
   );
   response.writeHead(answer.status, { "content-type": "application/json", "quorate-node": "n1" });
   response.end(JSON.stringify({ ...json, ...(isReplay && { values_omitted: true }) }));
-});
+}
+
+const proxy = createServer((request, response) => void replay(request, response));
 
 beforeAll(async () => {
   cli = await CliFixture.start();
@@ -57,7 +59,7 @@ test.for([
   const { value, revision } = printed(await cli.call(["get", "job"]));
   expect({ code, stdout, value }).toEqual({ code: 4, stdout: "", value: "taken" });
   expect(stderr).toContain(text);
-  expect(stderr).toMatch(new RegExp(`applied.*revision ${revision}\\b.*do not repeat`));
+  expect(stderr).toMatch(new RegExp(`applied.*revision ${String(revision)}\\b.*do not repeat`));
   expect(stderr).not.toContain("may have been applied");
 });
 
