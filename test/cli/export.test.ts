@@ -15,10 +15,11 @@ let root: QuorateClient;
 beforeAll(async () => {
   cli = await CliFixture.start();
   const endpoints = [cli.endpoints];
-  await using open = new QuorateClient({ endpoints, timeoutMs: 30_000 });
+  const open = new QuorateClient({ endpoints, timeoutMs: 30_000 });
   await open.users.putRole({ name: "shop", permissions: [{ right: "read", prefix: "shop/" }] });
   await open.users.put("shop", { password: "pw", roles: ["shop"] });
   await open.users.enable("pw");
+  await open.close();
   root = new QuorateClient({ endpoints, timeoutMs: 30_000, user: "root", password: "pw" });
 });
 afterAll(async () => {
@@ -40,7 +41,7 @@ test("other users' leases, and leases that are shared with them, do not matter",
   ]);
 });
 
-test("a key that is rewritten during the export stays, and one whose lease ends does not", async () => {
+test("a key that is rewritten meanwhile stays, and one whose lease ends does not", async () => {
   const lease = await root.leases.grant(HOUR_MS);
   // These values fill the first page.
   for (const at of [1, 2, 3, 4, 5, 6, 7, 8, 9]) await root.put(`shop/b/${at}`, "x".repeat(1e6));
