@@ -4,6 +4,7 @@ import { QuorateError } from "../../client/error.ts";
 import { InputError } from "../../lib/input-error.ts";
 import { jsonOrNull, parseJson } from "../../lib/json.nodejs.ts";
 import { decodeText, readFileBytes, toUtf8 } from "../../lib/text.nodejs.ts";
+import { onlyOnce, readName } from "../argument-parsers.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { isStandardInput, readAll, standardInput } from "../input.ts";
 import { repeatedFieldIn } from "../repeated-fields.ts";
@@ -32,14 +33,18 @@ Examples:
    "success": [{"put": {"key": "deployed", "value": "v2"}}]}
   END'
 
-Exit codes: 0 the comparisons held; 1 they did not; 2 usage error; 3 failed, not applied; 4 outcome
-unknown, may have been applied.`;
+Exit codes: 0 the comparisons held; 1 they did not; 2 usage error; 3 failed, not applied; 4 applied
+or possibly applied, but the result is unknown.`;
 
 export function addTxnCommand(program: Command): void {
   const command = program
     .command("txn")
     .description("Run an atomic transaction, read as JSON from standard input.")
-    .option("--file <path>", "read the transaction from this file; - is standard input");
+    .option(
+      "--file <path>",
+      "read the transaction from this file; - is standard input",
+      onlyOnce(readName),
+    );
   withCommonOptions(command)
     .addHelpText("after", NOTES)
     .action(async (flags: TxnFlags) => {
