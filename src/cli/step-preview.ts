@@ -3,6 +3,7 @@ import { Buffer } from "node:buffer";
 import { QuorateError } from "../client/error.ts";
 import {
   bytesWrittenBy,
+  type LockReason,
   type Send,
   type Step,
   type StepResult,
@@ -16,6 +17,7 @@ import { isConfirmed } from "./input.ts";
 import { displayValue, Output, type Result, valueToJson } from "./output.ts";
 import type { Session } from "./session.ts";
 import { pluralize } from "./units.ts";
+import { acceptWithoutValues } from "./without-values.ts";
 
 export type Steps = AsyncIterable<Step> | Iterable<Step>;
 
@@ -40,11 +42,15 @@ const EXTRA_MS_PER_MIB = 10_000;
 /** Keeps the timeout valid for a value that is too large for any cluster. */
 const EXTRA_MS_MAX = 240_000;
 const MIB = 1024 * 1024;
+export const LOCK_REASONS: Readonly<Record<LockReason, string>> = {
+  lock: "it belongs to a lock or an election",
+  maybe_lock: "it may belong to a lock or an election; if it does not, use get, put or del for it",
+};
 const REASONS: Readonly<Record<Exclude<StepResult, "done">, string>> = {
   changed: "it has changed meanwhile",
   lease_ended: "its lease or TTL has ended",
   lease_denied: "its lease has other keys, which you may not write",
-  lock: "it belongs to a lock or an election",
+  ...LOCK_REASONS,
   too_large: "its value is too large for this cluster",
 };
 
@@ -56,7 +62,8 @@ export function senderOf(
   return (method, path, json) => {
     const kind = path === "/v1/txn" ? txnKind : "read";
     const timeoutMs = caller.timeoutMs + (mayExtendTimeout ? extraTimeMs(bytesWrittenBy(json)) : 0);
-    return caller.call({ kind, method, path, ...(json && { json }) }, { timeoutMs });
+    const call = { kind, method, path, ...(json && { json }) } as const;
+    return caller.call(call, { timeoutMs }).catch(acceptWithoutValues);
   };
 }
 
@@ -139,23 +146,30 @@ export function formatStep(
   result: StepResult,
 ): Result {
   if (result !== "done") return formatSkip(key, result, REASONS[result]);
-  const { named, name } = formatKey(key);
-  return { text: `${action} ${name}`, data: { ...named, action }, raw: [action, name] };
+  const { named, name, bytes } = formatKey(key);
+  return { text: `${action} ${name}`, data: { ...named, action }, raw: [action, bytes] };
 }
 
 /** `reason` is a word for programs, and `explanation` its text. */
 export function formatSkip(key: string, reason: string, explanation: string): Result {
-  const { named, name } = formatKey(key);
+  const { named, name, bytes } = formatKey(key);
   const data = { ...named, action: "skip", reason };
-  return { text: `skip   ${name}: ${explanation}`, data, raw: ["skip", name, reason] };
+  return { text: `skip   ${name}: ${explanation}`, data, raw: ["skip", bytes, reason] };
 }
 
-/** Formats a key, which is a byte string, for JSON and as text. */
-function formatKey(key: string): { readonly named: Result["data"]; readonly name: string } {
+/** A key for JSON, as text, and for the raw format. */
+interface FormattedKey {
+  readonly named: Result["data"];
+  readonly name: string;
+  readonly bytes: Uint8Array;
+}
+
+/** `key` is a byte string. */
+function formatKey(key: string): FormattedKey {
   const bytes = Buffer.from(key, "latin1");
   const { value, encoding } = valueToJson(bytes);
   const named = { key: value, ...(encoding && { key_encoding: encoding }) };
-  return { named, name: oneLine(displayValue(bytes)) };
+  return { named, name: oneLine(displayValue(bytes)), bytes };
 }
 
 export function planText(

@@ -1,9 +1,9 @@
 /** `quorate du`: shows which prefixes use the space, in a cluster or in a file. */
 import { type Command, Option } from "commander";
 import type { NamedPrefix, Usage } from "../../client/index.ts";
-import { integerParser } from "../argument-parsers.ts";
+import { integerParser, readName } from "../argument-parsers.ts";
 import { explainSpace, spaceOfCluster } from "../du-space.ts";
-import { identityOption } from "../global-options.ts";
+import { identityOption, requireBackupForIdentity } from "../global-options.ts";
 import { checkArguments } from "../input.ts";
 import { runOffline } from "../offline-command.ts";
 import { displayValue, type Output } from "../output.ts";
@@ -29,13 +29,18 @@ export function addDuCommand(program: Command): void {
         .default(1)
         .argParser(integerParser(1, DEPTH_MAX)),
     )
-    .option("--file <path>", "load a backup or an etcd snapshot into memory, without a server")
+    .option(
+      "--file <path>",
+      "load a backup or an etcd snapshot into memory, without a server",
+      readName,
+    )
     .addOption(identityOption());
   withExamples(
     command,
     "quorate du /registry/",
     "quorate du /registry/ --depth 2 --file etcd-snapshot.db",
   ).action((given: string | undefined, { depth, file, identity, ...flags }: Flags) => {
+    requireBackupForIdentity(command, "file");
     const query = { prefix: given ?? "", depth, limit: CHILDREN_MAX };
     const isOverview = ({ format }: Output): boolean => query.prefix === "" && format === "table";
     if (file === undefined) {
@@ -66,7 +71,7 @@ function printUsage({ children, omitted, ...sums }: Usage, output: Output): void
       return {
         row: { prefix, keys, bytes: formatSize(bytes), history: formatSize(historyBytes) },
         data: { ...prefixToJson(child), keys, bytes, history_bytes: historyBytes, is_key: isKey },
-        raw: [prefix, keys, bytes, historyBytes],
+        raw: [prefixBytes(child), keys, bytes, historyBytes],
       };
     }),
   );
@@ -78,6 +83,10 @@ function printUsage({ children, omitted, ...sums }: Usage, output: Output): void
 /** The text of a prefix, with escapes if it is not UTF-8. */
 export function displayPrefix({ prefix, keyEncoding }: NamedPrefix): string {
   return keyEncoding === undefined ? prefix : displayValue(Buffer.from(prefix, keyEncoding));
+}
+
+export function prefixBytes({ prefix, keyEncoding }: NamedPrefix): Uint8Array {
+  return Buffer.from(prefix, keyEncoding);
 }
 
 /** A prefix for JSON, in base64 if it is not UTF-8. */

@@ -2,7 +2,8 @@
 import { Argument, type Command, InvalidArgumentError, Option } from "commander";
 import type { Permission, PermissionRange, Role, User } from "../../client/index.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { readName } from "../argument-parsers.ts";
+import { onlyOnce, readName } from "../argument-parsers.ts";
+import { describeRights } from "../permission-text.ts";
 import {
   addSubcommand,
   type CommonOptions,
@@ -37,7 +38,7 @@ export function addUserCommands(program: Command): void {
 function addUsers(users: Command): void {
   addSubcommand(users, "set <name>", ["Create or update a user.", "set ann --password --role app"])
     .option("--password", "prompt for a new password")
-    .option("--role <name>", "replace the user's roles; may be repeated", collectRepeated)
+    .option("--role <name>", "replace the user's roles; may be repeated", collectNames)
     .action(
       sessionAction(
         "write",
@@ -92,7 +93,7 @@ function addRoles(roles: Command): void {
   addSubcommand(roles, "list", ["List all roles.", "list"]).action(
     sessionAction("read", async ({ client, output }) => {
       const lines = (await client.users.roles()).map((role) => {
-        const row = { name: role.name, rights: rightsOf(role) };
+        const row = { name: role.name, rights: describeRights(role) };
         return { row, data: { ...role }, raw: Object.values(row) };
       });
       output.lines(lines);
@@ -158,7 +159,11 @@ function withRange(command: Command): Command {
   return command
     .argument("<prefix>", "the key prefix; '' selects all keys")
     .addOption(new Option("--exact", "select this one key, not a prefix").conflicts("end"))
-    .option("--end <key>", "select the range from <prefix> up to, but not including, this key");
+    .option(
+      "--end <key>",
+      "select the range from <prefix> up to, but not including, this key",
+      onlyOnce(String),
+    );
 }
 
 function rangeOf(prefix: string, { exact, end }: RangeFlags): PermissionRange {
@@ -191,6 +196,10 @@ function collectRepeated(text: string, before: readonly string[] = []): readonly
   return [...before, text];
 }
 
+function collectNames(text: string, before?: readonly string[]): readonly string[] {
+  return collectRepeated(readName(text), before);
+}
+
 /**
  * Warns about values with commas. Keys may contain commas, so values are never split into lists.
  */
@@ -212,16 +221,6 @@ function printUser({ output }: Session, user: User): void {
 }
 
 function printRole({ output }: Session, role: Role): void {
-  const rights = rightsOf(role);
+  const rights = describeRights(role);
   output.print(`${role.name}: ${rights}`, { ...role }, [role.name, rights]);
-}
-
-function rightsOf({ permissions, operator }: Role): string {
-  const rights = permissions.map(({ right, ...range }) => {
-    if ("prefix" in range) return `${right} ${range.prefix}*`;
-    if ("key" in range) return `${right} ${range.key}`;
-    return `${right} ${range.start} to ${range.end ?? "the last key"}`;
-  });
-  const all = operator ? [...rights, "operate the cluster"] : rights;
-  return all.length === 0 ? "no permissions" : all.join(", ");
 }
