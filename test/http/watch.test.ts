@@ -91,10 +91,49 @@ async function put(name: string, body: string): Promise<number> {
   return Number(reply.headers["quorate-revision"]);
 }
 
+async function grant(id: number | string): Promise<{ lease: number | string }> {
+  await site.send("/v1/leases", { method: "POST", body: { id, ttl: 600 } });
+  return { lease: id };
+}
+
 async function del(name: string): Promise<number> {
   const reply = await site.send(`/v1/kv/${name}`, { method: "DELETE" });
   return Number(reply.headers["quorate-revision"]);
 }
+
+test.each([
+  ["no lease", () => ({})],
+  ["a TTL", () => ({ ttl: 600 })],
+  ["a lease", () => grant(7)],
+  ["a lease with a large id", () => grant("9007199254740993")],
+])("every event names the lease as a read does, for a key with %s", async (_name, expiryOf) => {
+  const expiry = await expiryOf();
+  async function writeAndRead(): Promise<{ lease?: unknown; mod_revision: number }> {
+    await site.send(`/v1/kv/${key}`, { method: "PUT", body: { value: "v", ...expiry } });
+    return JSON.parse((await site.send(`/v1/kv/${key}`)).text);
+  }
+  const first = await writeAndRead();
+  const live = await watch(`/v1/watch?key=${key}&prev&initial`);
+  await live.events(2);
+  const second = await writeAndRead();
+  await del(key);
+  const past = await watch(`/v1/watch?key=${key}&prev&since=${first.mod_revision}`);
+  const leasesOf = ({ data }: Message) => {
+    const { lease, prev } = data as { lease?: unknown; prev?: { lease?: unknown } };
+    return [lease, prev?.lease];
+  };
+  const changes = [
+    [second.lease, first.lease],
+    [undefined, second.lease],
+  ];
+  const listing = [
+    [first.lease, undefined],
+    [undefined, undefined],
+  ];
+  expect(first.lease !== undefined).toBe(Object.keys(expiry).length > 0);
+  expect((await live.events(4)).map(leasesOf)).toEqual([...listing, ...changes]);
+  expect((await past.events(2)).map(leasesOf)).toEqual(changes);
+});
 
 describe("a watch from the current revision", () => {
   test("has exactly the documented wire format", async () => {

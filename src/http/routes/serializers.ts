@@ -11,15 +11,21 @@ import {
   type StoredValue,
 } from "../../core/kv/mvcc/version.ts";
 
+type Item = Metadata & { readonly key: Key; readonly value: StoredValue | null };
+
 /** A key with its metadata, and with its value unless the request wanted only keys. */
-export function serializeItem(
-  item: Metadata & { readonly key: Key; readonly value: StoredValue | null },
-) {
+export function serializeItem(item: Item) {
   return {
     ...serializeKey(item.key),
     ...(item.value !== null && serializeValue(item.value)),
     ...serializeMetadata(item),
   };
+}
+
+/** Like `serializeItem`, with the lease that this version was written with. It may have ended. */
+export function serializeItemWithLease(item: Item) {
+  const json = serializeItem(item);
+  return item.lease === undefined ? json : { ...json, lease: serializeLeaseId(item.lease) };
 }
 
 /** The approximate JSON size of an item, excluding its key and value. */

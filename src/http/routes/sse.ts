@@ -3,7 +3,7 @@ import { type KeyValue, keyValueOf, metadataOf } from "../../core/kv/mvcc/versio
 import type { Encoder } from "../../core/watch/batch.ts";
 import type { WatchEvent } from "../../core/watch/selection.ts";
 import type { WatchFailure } from "../../core/watch/watcher.ts";
-import { serializeItem, serializeKey } from "./serializers.ts";
+import { serializeItemWithLease, serializeKey } from "./serializers.ts";
 
 /** The start of a stream. It tells clients to reconnect one second after a disconnect. */
 export const STREAM_START = Buffer.from("retry: 1000\n\n");
@@ -29,7 +29,7 @@ export const encodeEvents: Encoder = ({ events, endsRevision }) => {
 /** The keys that exist when a watch starts. They have no id, as a watch cannot resume there. */
 export function encodeKeys(items: readonly KeyValue[]): Uint8Array {
   const events = items.map(
-    (item) => `event: put\ndata: ${JSON.stringify(serializeItem(item))}\n\n`,
+    (item) => `event: put\ndata: ${JSON.stringify(serializeItemWithLease(item))}\n\n`,
   );
   return Buffer.from(events.join(""));
 }
@@ -54,6 +54,6 @@ export function serializeEvent({ version, previous }: WatchEvent) {
   const now =
     stored === null
       ? { ...serializeKey(key), mod_revision: modRevision }
-      : serializeItem({ key, value: stored, ...metadataOf(version) });
-  return previous === null ? now : { ...now, prev: serializeItem(keyValueOf(previous)) };
+      : serializeItemWithLease({ key, value: stored, ...metadataOf(version) });
+  return previous === null ? now : { ...now, prev: serializeItemWithLease(keyValueOf(previous)) };
 }

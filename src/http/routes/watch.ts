@@ -42,8 +42,8 @@ const stream = z.string().meta({
   description:
     "Server-Sent Events: put, delete and expire carry the key; progress means that all events " +
     "up to a revision were sent; synced follows the keys of initial=true; error ends the " +
-    "stream. Only the last event of a revision has an id: send it as Last-Event-ID to resume " +
-    "on any node.",
+    "stream. A put and a prev have the field lease if the key had a lease or a TTL. Only the " +
+    "last event of a revision has an id: send it as Last-Event-ID to resume on any node.",
 });
 
 export const watchRoutes = [
