@@ -1,54 +1,24 @@
-/** How the search for renewals of locks copes with a watch that fails. */
+/** Which puts count as renewals of locks. */
 import { expect, test } from "vitest";
-import { RenewalFinder } from "../../src/cli/history/lock-renewals.ts";
+import { isRenewal } from "../../src/cli/history/lock-renewals.ts";
 
-const KEY = "locks/job/ann";
+const LOCK = "locks/job/ann";
+const leased = { value: "ann", lease: 7 };
+/** A node of an earlier release names no leases in its events. */
+const plain = { value: "ann" };
 
-function renewalsAt(...revisions: number[]) {
-  const keyAt = (at: number) => ({ key: btoa(KEY), value: "", lease: "7", mod_revision: `${at}` });
-  return { events: revisions.map((at) => ({ kv: keyAt(at), prev_kv: keyAt(at - 1) })) };
-}
-
-/** Each script has the messages of one watch. The watch is then silent until it is closed. */
-async function find(revisions: number[], scripts: (object | Error)[][]) {
-  const [starts, signals]: [unknown[], AbortSignal[]] = [[], []];
-  const finder = new RenewalFinder({
-    async *watch(create, signal) {
-      starts.push(create["start_revision"]);
-      signals.push(signal);
-      for (const message of scripts.shift() ?? []) {
-        if (message instanceof Error) throw message;
-        yield message;
-      }
-      await new Promise((resolve) => signal.addEventListener("abort", resolve));
-    },
-    timeoutMs: 1,
-    attempts: 2,
-  });
-  const found: number[] = [];
-  for (const revision of revisions) if (await finder.isRenewal(KEY, revision)) found.push(revision);
-  finder.close();
-  expect(signals.every(({ aborted }) => aborted)).toBe(true);
-  return { found, starts };
-}
-
-test("one watch serves all renewals, and none opens without a put to check", async () => {
-  const script = [{ created: true }, renewalsAt(5, 6), renewalsAt(9)];
-  expect(await find([5, 6, 9], [script])).toEqual({ found: [5, 6, 9], starts: [5] });
-  expect(await find([], [])).toEqual({ found: [], starts: [] });
+test("a put that keeps the value of a leased lock key is a renewal, also with a new lease", () => {
+  expect(isRenewal(LOCK, leased, leased)).toBe(true);
+  expect(isRenewal(LOCK, { ...leased, lease: 8 }, leased)).toBe(true);
 });
 
-test("a watch that breaks or falls silent continues at the next put", async () => {
-  const scripts = [[renewalsAt(5), new Error("reset")], [renewalsAt(6)], [renewalsAt(9)]];
-  expect(await find([5, 6, 9], scripts)).toEqual({ found: [5, 6, 9], starts: [5, 6, 9] });
-});
-
-test("a compaction leaves only the puts before it unchecked", async () => {
-  const scripts = [[{ canceled: true, compact_revision: "8" }], [renewalsAt(9)]];
-  expect(await find([5, 6, 7, 9], scripts)).toEqual({ found: [9], starts: [5, 9] });
-});
-
-test("after its attempts, it hides nothing and opens no more watches", async () => {
-  const scripts = [[new Error("404")], [{ canceled: true }], [renewalsAt(6)]];
-  expect(await find([5, 6, 9], scripts)).toEqual({ found: [], starts: [5, 5] });
+test.each([
+  ["another value", LOCK, { ...leased, value: "bob" }, leased],
+  ["no previous value", LOCK, leased, null],
+  ["no lease afterwards", LOCK, plain, leased],
+  ["no lease before", LOCK, leased, plain],
+  ["no known lease", LOCK, plain, plain],
+  ["a key that is no lock", "session/job/ann", leased, leased],
+])("a put with %s is no renewal", (_name, key, written, previous) => {
+  expect(isRenewal(key, written, previous)).toBe(false);
 });

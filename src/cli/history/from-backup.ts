@@ -1,5 +1,4 @@
 /** Reads the changes for `quorate history --from`, and says which periods it has searched. */
-import { Buffer } from "node:buffer";
 import { textToByteString } from "../../lib/buffer.nodejs.ts";
 import { type SearchStep, searchArchive } from "../../backup/reading/archive-search.ts";
 import { Identities } from "../../backup/reading/decryption.ts";
@@ -8,11 +7,10 @@ import { describeState } from "../../backup/reading/replay.ts";
 import { decodeEvent } from "../../client/watch-stream.ts";
 import { expandChanges } from "../../core/kv/mvcc/deleted-range.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
-import { isLive, valueOf } from "../../core/kv/mvcc/version.ts";
 import { revisionBefore as revisionBeforeHistory } from "../../core/kv/snapshot/writer.ts";
 import { EVENT_KINDS, eventOf, type WatchEvent } from "../../core/watch/selection.ts";
 import { serializeEvent } from "../../http/routes/sse.ts";
-import { mayBeRenewal } from "./lock-renewals.ts";
+import { hidesRenewals } from "./lock-renewals.ts";
 import { must } from "../../lib/assert.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import type { HistoryQuery, HistorySource } from "./sources.ts";
@@ -60,12 +58,10 @@ export async function backupHistory(
   };
   // The store forgets the time of a revision before its change is printed.
   const times = new WeakMap<Change, number | null>();
-  const renewals = new WeakSet<Change>();
   async function* changes(): AsyncGenerator<Change, void> {
     for await (const { step, after } of unseen(steps, startOf, timeOf)) {
       for (const event of eventsIn(step, after, query)) {
         const change = changeOf(event, query);
-        if (isRenewal(event)) renewals.add(change);
         times.set(change, timeOf(step, change.revision));
         yield change;
       }
@@ -74,7 +70,6 @@ export async function backupHistory(
   return {
     changes: changes(),
     timesOf: async (all) => all.map((each) => times.get(each) ?? null),
-    isRenewal: async (change) => renewals.has(change),
   };
 }
 
@@ -142,13 +137,8 @@ function* eventsIn(
 }
 
 /** Converts an event as a watch would send it, so that both sources print the same. */
-function changeOf(event: WatchEvent, { prev = false }: HistoryQuery): Change {
-  const json = serializeEvent(prev ? event : { ...event, previous: null });
+function changeOf(event: WatchEvent, { prev, prefix }: HistoryQuery): Change {
+  const needsPrevious = prev === true || hidesRenewals({ prefix });
+  const json = serializeEvent(needsPrevious ? event : { ...event, previous: null });
   return decodeEvent({ event: event.kind, data: JSON.stringify(json) }) as Change;
-}
-
-function isRenewal({ version, previous }: WatchEvent): boolean {
-  if (!isLive(version) || !mayBeRenewal(version.key, version.version)) return false;
-  if (version.lease === undefined || previous?.lease === undefined) return false;
-  return Buffer.compare(valueOf(version), valueOf(previous)) === 0;
 }

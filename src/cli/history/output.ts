@@ -1,5 +1,8 @@
 /** Prints the changes that `quorate history` has found, with their times. */
-import { hidesRenewals, LOCKS_PREFIX } from "./lock-renewals.ts";
+import { Buffer } from "node:buffer";
+import type { Entry } from "../../client/index.ts";
+import { bufferOf } from "../../lib/buffer.nodejs.ts";
+import { hidesRenewals, isRenewal, type KeyVersion, LOCKS_PREFIX } from "./lock-renewals.ts";
 import { formatTime } from "../../lib/time.nodejs.ts";
 import type { HistoryQuery, HistorySource } from "./sources.ts";
 import { displayKey, type Output } from "../output.ts";
@@ -79,9 +82,19 @@ async function* withoutRenewals(
   onRenewal: () => void,
 ): AsyncGenerator<Change, void> {
   for await (const change of source.changes) {
-    if (await source.isRenewal(change)) onRenewal();
+    if (renewsLock(change)) onRenewal();
     else yield change;
   }
+}
+
+function renewsLock(change: Change): boolean {
+  if (change.type !== "put") return false;
+  const key = Buffer.from(change.key, change.keyEncoding).toString("latin1");
+  return isRenewal(key, versionOf(change), change.previous && versionOf(change.previous));
+}
+
+function versionOf({ bytes, lease }: Entry): KeyVersion {
+  return { value: bufferOf(bytes).toString("latin1"), lease };
 }
 
 async function* rowsOf(

@@ -1,9 +1,7 @@
 /** What `quorate history` needs from a source of changes, and the cluster as such a source. */
-import { Buffer } from "node:buffer";
 import type { RestorePoint } from "../../backup/reading/backup-content.ts";
 import { QuorateError } from "../../client/error.ts";
-import { mayBeRenewal, RenewalFinder } from "./lock-renewals.ts";
-import { createGatewayClient } from "../etcd-gateway.ts";
+import { hidesRenewals } from "./lock-renewals.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { historyAt, timesOf } from "./revision-times.ts";
 import { type Session, warn } from "../session.ts";
@@ -19,32 +17,21 @@ export interface HistoryQuery {
 }
 
 export interface HistorySource {
-  /** In revision order. */
+  /** In revision order. They have their previous values if `prev` or the renewals need them. */
   readonly changes: AsyncIterable<Change>;
   /** The times of up to 400 changes, in Unix milliseconds; null if unknown. */
   timesOf(changes: readonly Change[]): Promise<readonly (number | null)[]>;
-  /** Whether the change that `changes` has just yielded is known to be the renewal of a lock. */
-  isRenewal(change: Change): Promise<boolean>;
 }
 
 /** Rejects with QuorateError. */
 export async function clusterHistory(
-  { client, caller, access }: Session,
-  { key, prefix, since, to, prev: previous }: HistoryQuery,
+  { client, caller, output }: Session,
+  { key, prefix, since, to, prev }: HistoryQuery,
 ): Promise<HistorySource> {
   const { revision: last, oldest_revision: oldest } = await historyAt(caller, to);
   const wanted = since && (await historyAt(caller, since).catch(nullIfCompacted));
   const start = startAfter(wanted === null ? null : wanted?.revision, oldest);
-  // Start at the node that has just responded.
-  const [all, first] = [access.endpoints, caller.currentIndex];
-  const endpoints = [...all.slice(first), ...all.slice(0, first)];
-  const gateway = createGatewayClient({ ...access, endpoints });
-  const renewals = new RenewalFinder({
-    watch: (create, signal) => gateway.watch(create, signal),
-    timeoutMs: access.timeoutMs,
-    // Each watch uses the next endpoint. A node may end the first one because it was left unread.
-    attempts: access.endpoints.length + 1,
-  });
+  const previous = prev === true || (output.format === "table" && hidesRenewals({ prefix }));
   async function* changesAfter(revision: number): AsyncGenerator<Change, void> {
     for await (const event of client.watch({ key, prefix, since: revision, previous })) {
       if (event.type === "reset") {
@@ -61,8 +48,6 @@ export async function clusterHistory(
       // After a restore, a watch cannot start before the oldest revision, which changed no key.
       if (start >= oldest) throw error;
       yield* changesAfter(nullIfCompacted(error) ?? oldest);
-    } finally {
-      renewals.close();
     }
   }
   return {
@@ -72,11 +57,6 @@ export async function clusterHistory(
         caller,
         all.map(({ revision }) => revision),
       ),
-    async isRenewal(change) {
-      if (change.type !== "put") return false;
-      const key = Buffer.from(change.key, change.keyEncoding).toString("latin1");
-      return mayBeRenewal(key, change.version) && renewals.isRenewal(key, change.revision);
-    },
   };
 }
 

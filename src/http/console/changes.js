@@ -4,12 +4,12 @@ import { parentFolders } from "./bytes.js";
 import { KeyLink, Pager, Status } from "./components.js";
 import { count } from "./format.js";
 import { useCurrent, useSlice } from "./hooks.js";
-import { hidesRenewals, LOCKS_PREFIX, mayBeRenewal } from "./lock-renewals.js";
+import { hidesRenewals, LOCKS_PREFIX } from "./lock-renewals.js";
 import { readHistory, Time, timeOfRevision } from "./revision-times.js";
 import { keysHash } from "./routes.js";
 import { state } from "./store.js";
 import { planAndAsk } from "./undo-dialog.js";
-import { eventsOf, renewalFinder } from "./watch.js";
+import { eventsOf } from "./watch.js";
 
 const ROWS_MAX = 40;
 const PAGE = 8;
@@ -31,18 +31,13 @@ export function readCurrentHistory(signal) {
  * it calls `onRenewal` for a renewal instead.
  */
 async function* changesIn(target, { since, until, events, onRenewal }, signal) {
-  const finder = hidesRenewals(target) ? renewalFinder(signal) : null;
-  try {
-    for await (const event of eventsOf(target, { since, events }, signal)) {
-      const { key, version, revision } = event;
-      if (revision > until || (key === undefined && revision === until)) return;
-      if (key === undefined) continue;
-      const isSuspect = finder !== null && mayBeRenewal(key, version);
-      if (isSuspect && (await finder.isRenewal(key, revision))) onRenewal();
-      else yield event;
-    }
-  } finally {
-    finder?.close();
+  const prev = hidesRenewals(target);
+  for await (const event of eventsOf(target, { since, events, prev }, signal)) {
+    const { key, revision, renewsLock } = event;
+    if (revision > until || (key === undefined && revision === until)) return;
+    if (key === undefined) continue;
+    if (renewsLock) onRenewal();
+    else yield event;
   }
 }
 

@@ -5,10 +5,8 @@
 import { createParser } from "./lib/parse.js";
 import { send } from "./api.js";
 import { decodeField, decodeUtf8 } from "./bytes.js";
-import { RenewalFinder } from "./lock-renewals.js";
+import { isRenewal } from "./lock-renewals.js";
 import { apiPath } from "./routes.js";
-
-const GATEWAY_TIMEOUT_MS = 10_000;
 
 /** The API watches only text, so a binary name is watched through its longest text prefix. */
 function queryOf({ key, prefix }) {
@@ -19,11 +17,13 @@ function queryOf({ key, prefix }) {
 }
 
 /**
- * Yields `{ key, what, revision, version }` for each change after `since`.
+ * Yields `{ key, what, revision, renewsLock }` for each change after `since`. Only with `prev` can
+ * it recognize the renewal of a lock.
  * Yields `{ revision }` once it has caught up, and now and then. Throws if the stream ends.
  */
-export async function* eventsOf(target, { since, events }, signal) {
-  const path = apiPath("/v1/watch", { ...queryOf(target), since, events, consistency: "stale" });
+export async function* eventsOf(target, { since, events, prev }, signal) {
+  const query = { ...queryOf(target), since, events, prev, consistency: "stale" };
+  const path = apiPath("/v1/watch", query);
   const response = await send(path, { signal });
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   const messages = [];
@@ -47,28 +47,13 @@ function eventOf(target, event, about) {
   const key = decodeField(about.key, about.key_encoding);
   if (target.key === undefined ? !key.startsWith(target.prefix) : key !== target.key) return [];
   const what = event === "put" ? (about.version === 1 ? "created" : "updated") : `${event}d`;
-  return { key, what, revision: about.mod_revision, version: about.version };
+  const renewsLock =
+    what === "updated" &&
+    about.prev !== undefined &&
+    isRenewal(key, versionOf(about), versionOf(about.prev));
+  return { key, what, revision: about.mod_revision, renewsLock };
 }
 
-/** Returns a `RenewalFinder`, which the caller must close. */
-export function renewalFinder(signal) {
-  return new RenewalFinder({
-    watch: (create, closed) => gatewayMessages(create, AbortSignal.any([signal, closed])),
-    timeoutMs: GATEWAY_TIMEOUT_MS,
-    attempts: 2,
-  });
-}
-
-/** Yields the messages of a watch through etcd's gateway, which sends one on each line. */
-async function* gatewayMessages(create, signal) {
-  const body = { create_request: create };
-  const response = await send("/v3/watch", { method: "POST", body, signal });
-  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-  let rest = "";
-  for (let part = await reader.read(); !part.done; part = await reader.read()) {
-    const lines = part.value.split("\n");
-    lines[0] = rest + lines[0];
-    rest = lines.pop();
-    for (const line of lines) yield JSON.parse(line).result;
-  }
+function versionOf({ value, encoding, lease }) {
+  return { value: decodeField(value, encoding), lease };
 }
