@@ -6,7 +6,7 @@ import { jsonOrNull, parseJson } from "../../lib/json.nodejs.ts";
 import { decodeText, readFileBytes, toUtf8 } from "../../lib/text.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { isStandardInput, readAll, standardInput } from "../input.ts";
-import { repeatedFieldIn } from "../repeated-fields.ts";
+import { repeatedFieldIn } from "../../lib/repeated-fields.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "../session.ts";
 
 interface TxnFlags extends CommonOptions {

@@ -3,7 +3,7 @@ import { InputError } from "../../lib/input-error.ts";
 import { jsonProblem } from "../../lib/json-problem.ts";
 import { parseJson } from "../../lib/json.nodejs.ts";
 import { decodeLines } from "../../lib/text.nodejs.ts";
-import { repeatedFieldIn, repeatedFields } from "../repeated-fields.ts";
+import { repeatedFieldIn, repeatedFields } from "../../lib/repeated-fields.ts";
 
 /** A value, or the reason why it is invalid. `place` is where it begins, such as `line 3`. */
 export type JsonValue = { readonly place: string } & (
