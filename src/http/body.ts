@@ -3,8 +3,9 @@ import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyRequest } from "fastify";
 import type { z } from "zod";
 import { type Key, KEY_BYTES_MAX, keyFromBytes } from "../core/kv/mvcc/key.ts";
-import { checkJsonLimits } from "../lib/json-scanner.ts";
+import { scanJson } from "../lib/json-scanner.ts";
 import { InputError } from "../lib/input-error.ts";
+import { countFields, repetitionsIn } from "../lib/repeated-fields.ts";
 import { toUtf8 } from "../lib/text.nodejs.ts";
 import { type ErrorCode, ServiceError } from "../net/request/errors.ts";
 import { HttpError, isFailure, invalidParam } from "./errors.ts";
@@ -194,12 +195,21 @@ function utf8Of(body: Buffer): Buffer {
   }
 }
 
-/** Parses JSON within limits. */
-function parseJson(text: Buffer): unknown {
-  const excess = checkJsonLimits(text);
+/** Parses JSON within limits. Refuses a repeated field, whose first value would be ignored. */
+function parseJson(bytes: Buffer): unknown {
+  const { excess, fields } = scanJson(bytes);
   if (excess !== null) throw invalidJsonError(excess);
+  const text = bytes.toString();
+  const value = parseText(text);
+  if (countFields(value) === fields) return value;
+  const [first] = repetitionsIn(text);
+  const name = JSON.stringify(first?.path.join("."));
+  throw new HttpError("INVALID_JSON", `the body has the field ${name} twice: send it only once`);
+}
+
+function parseText(text: string): unknown {
   try {
-    return JSON.parse(text.toString());
+    return JSON.parse(text);
   } catch (error) {
     throw invalidJsonError(error instanceof Error ? error.message : String(error));
   }

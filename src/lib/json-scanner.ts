@@ -1,6 +1,6 @@
 /**
  * Scans the bytes of JSON requests without parsing or validating them: to refuse a text that would
- * take too long to parse, and to split a stream into objects.
+ * take too long to parse, to find the fields of a text, and to split a stream into objects.
  */
 import { InputBuffer } from "./input-buffer.ts";
 
@@ -16,12 +16,19 @@ const DEFAULT_LIMITS = {
   outside: JSON_NON_STRING_BYTES_MAX,
 };
 
-/** Returns the limit that `text` exceeds, or null. Parsing a huge structure blocks for seconds. */
-export function checkJsonLimits(
-  text: Uint8Array,
-  limits: JsonShape = DEFAULT_LIMITS,
-): string | null {
-  const { parts, depth, outside } = measureShape(text, limits.outside);
+export interface JsonScan {
+  /** The limit that the text exceeds, or null. Parsing a huge structure blocks for seconds. */
+  readonly excess: string | null;
+  /** The number of fields in all objects, if the text is valid and within the limits. */
+  readonly fields: number;
+}
+
+export function scanJson(text: Uint8Array, limits: JsonShape = DEFAULT_LIMITS): JsonScan {
+  const shape = measureShape(text, limits.outside);
+  return { excess: excessOf(shape, limits), fields: shape.colons };
+}
+
+function excessOf({ parts, depth, outside }: JsonShape, limits: JsonShape): string | null {
   if (outside > limits.outside) return `more than ${limits.outside} bytes are outside of strings`;
   if (depth > limits.depth) return `it is nested more than ${limits.depth} deep`;
   return parts > limits.parts ? `it has more than ${limits.parts} parts` : null;
@@ -32,6 +39,9 @@ const BACKSLASH = 0x5c;
 const SPACE = 0x20;
 const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
+const OPEN_BRACKET = 0x5b;
+const CLOSE_BRACKET = 0x5d;
+const COLON = 0x3a;
 const BOM = [0xef, 0xbb, 0xbf];
 
 /** The structure of a JSON text, without its strings. */
@@ -48,8 +58,12 @@ export interface JsonShape {
  * Measures any UTF-8 text, valid JSON or not. It scans bytes, which is several times faster than
  * scanning characters, and stops after `outsideMax` bytes outside strings.
  */
-function measureShape(text: Uint8Array, outsideMax: number): JsonShape {
-  let parts = 0;
+function measureShape(
+  text: Uint8Array,
+  outsideMax: number,
+): JsonShape & { readonly colons: number } {
+  let colons = 0;
+  let commas = 0;
   let depth = 0;
   let deepest = 0;
   let outside = 0;
@@ -61,23 +75,52 @@ function measureShape(text: Uint8Array, outsideMax: number): JsonShape {
       case QUOTE:
         at = endOfString(text, at + 1);
         break;
-      case 0x3a: // :
+      case COLON:
+        colons += 1;
+        break;
       case 0x2c: // ,
-        parts += 1;
+        commas += 1;
         break;
       case OPEN_BRACE:
-      case 0x5b: // [
+      case OPEN_BRACKET:
         depth += 1;
         deepest = Math.max(deepest, depth);
         break;
       case CLOSE_BRACE:
-      case 0x5d: // ]
+      case CLOSE_BRACKET:
         depth -= 1;
         break;
       default:
     }
   }
-  return { parts, depth: deepest, outside };
+  return { parts: colons + commas, colons, depth: deepest, outside };
+}
+
+const decoder = new TextDecoder();
+
+/**
+ * Yields the names of the outermost object's fields, and scans only as far as the caller reads.
+ * Throws SyntaxError for an invalid name, and unless the brackets enclose the whole text.
+ */
+export function* outerFieldNames(text: Uint8Array): Generator<string, void> {
+  let depth = 0;
+  let hasBegun = false;
+  let stringStart = 0;
+  for (let at = 0; at < text.length; at++) {
+    const byte = text[at] ?? 0;
+    if (byte <= SPACE) continue;
+    if (depth === 0 && (hasBegun || byte !== OPEN_BRACE)) throw notAnObject();
+    hasBegun = true;
+    if (byte === QUOTE) {
+      stringStart = at;
+      at = endOfString(text, at + 1);
+    } else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) depth += 1;
+    else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) depth -= 1;
+    else if (byte === COLON && depth === 1) {
+      yield JSON.parse(decoder.decode(text.subarray(stringStart, at))) as string;
+    }
+  }
+  if (depth > 0) throw notAnObject();
 }
 
 /** Finds where JSON objects end, in a text that may be cut anywhere. */
@@ -133,8 +176,8 @@ export class ObjectSplitter {
   }
 }
 
-function notAnObject(): Error {
-  return new Error("the body is not a JSON object");
+function notAnObject(): SyntaxError {
+  return new SyntaxError("the body is not a JSON object");
 }
 
 /**

@@ -11,6 +11,7 @@ import {
   type Message,
   ScalarType,
 } from "@bufbuild/protobuf";
+import { countFields, repetitionsIn } from "../../lib/repeated-fields.ts";
 
 const INTEGERS: ReadonlySet<ScalarType | undefined> = new Set([
   ScalarType.INT32,
@@ -29,11 +30,25 @@ const WORDS = /(?:^|\s)\S{1,59}[ \t]+\S/;
 /** Matches several padded base64 strings that were concatenated. */
 const CONCATENATED = /^(?:[\w+/-]{4}|[\w+/-]{2}[AEIMQUYcgkosw048]=|[\w+/-][AQgw]==)+$/;
 
-/** Throws if the text is not a valid message. */
-export function messageFromJson(schema: DescMessage, text: string): Message {
+/** Throws if the text is not a valid message. It has at most `fields` fields, at any depth. */
+export function messageFromJson(schema: DescMessage, text: string, fields: number): Message {
   const json = parseExactly(text);
+  if (countFields(json) < fields) refuseRepetitions(schema, text);
   normalize(schema, json);
   return fromJson(schema, json, { ignoreUnknownFields: true });
+}
+
+/** As etcd does, this refuses a repeated field only if the message has such a field. */
+function refuseRepetitions(schema: DescMessage, text: string): void {
+  for (const { path } of repetitionsIn(text)) {
+    if (hasField(schema, path))
+      throw new Error(`duplicate field "${path.join(".")}": send it once`);
+  }
+}
+
+function hasField(schema: DescMessage | undefined, [first, ...rest]: readonly string[]): boolean {
+  const field = schema?.fields.find(({ name, jsonName }) => name === first || jsonName === first);
+  return field !== undefined && (rest.length === 0 || hasField(field.message, rest));
 }
 
 /** Preserves 64-bit ids that clients send unquoted. The slow reviver runs only if needed. */
@@ -61,7 +76,11 @@ function normalize(schema: DescMessage, json: JsonValue): void {
 function normalized(field: DescField, value: JsonValue): JsonValue {
   if (field.message !== undefined) normalize(field.message, value);
   if (typeof value !== "string") return value;
-  if (INTEGERS.has(field.scalar)) return integerOf(value) ?? value;
+  if (INTEGERS.has(field.scalar)) {
+    // The library would read white space as 0, which means no lease, revision or limit.
+    if (value.trim() === "") throw new Error(`the value of ${field.name} is blank: send a number`);
+    return integerOf(value) ?? value;
+  }
   if (field.scalar !== ScalarType.BYTES) return value;
   const base64 = value.replace(/[ \t\r\n]+/g, "");
   const hasWords = base64.length < value.length && (WORDS.test(value) || /^[ \t]+$/.test(value));

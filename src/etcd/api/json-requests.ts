@@ -3,7 +3,7 @@ import type { IncomingMessage } from "node:http";
 import { type DescMessage, toBinary } from "@bufbuild/protobuf";
 import type { Traffic } from "../../net/grpc/call.ts";
 import { Code, RpcError } from "../../net/grpc/status.ts";
-import { checkJsonLimits, ObjectSplitter } from "../../lib/json-scanner.ts";
+import { ObjectSplitter, scanJson } from "../../lib/json-scanner.ts";
 import { bufferOf } from "../../lib/buffer.nodejs.ts";
 import { toUtf8 } from "../../lib/text.nodejs.ts";
 import type { EtcdCall } from "./call.ts";
@@ -28,12 +28,13 @@ export function parseRequest(
 ): unknown {
   const message = asInvalidArgument(() => {
     const bytes = toUtf8(body, "the body");
-    const excess = checkJsonLimits(bytes, { ...OUTLINE_MAX, parts: PARTS_PER_FIELD * fieldsMax });
+    const limits = { ...OUTLINE_MAX, parts: PARTS_PER_FIELD * fieldsMax };
+    const { excess, fields } = scanJson(bytes, limits);
     if (excess !== null) throw new Error(excess);
     const splitter = new ObjectSplitter();
     const [first] = splitter.push(bytes);
     if (first === undefined) splitter.end();
-    return messageFromJson(schema, first === undefined ? "{}" : bufferOf(first).toString());
+    return messageFromJson(schema, first === undefined ? "{}" : bufferOf(first).toString(), fields);
   });
   const length = body.length > messageBytesMax ? toBinary(schema, message).length : 0;
   if (length <= messageBytesMax) return message;

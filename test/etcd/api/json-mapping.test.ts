@@ -75,3 +75,24 @@ test("text after the object is ignored, but not before it", () => {
     expect(() => read(KV.method.range, `${rest}{"limit":1}`)).toThrow("not a JSON object");
   }
 });
+
+test.each([
+  ["compare", '{"compare":[{"key":"YQ==","version":"9"}],"compare":[]}'],
+  ["compare", '{"compare":[{"key":"YQ==","version":"9"}],"c\\u006fmpare":null}'],
+  ["compare.version", '{"other":1,"other":2,"compare":[{"version":"9","version":"9"}]}'],
+  ["success.requestPut.lease", '{"success":[{"requestPut":{"lease":7,"lease":0}}]}'],
+])("the repeated field %s is refused", (name, text) => {
+  expect(() => read(KV.method.txn, text)).toThrow(`duplicate field "${name}"`);
+});
+
+test.each([
+  '{"limit":1,"other":1,"other":2}',
+  '{"limit":1,"other":{"limit":2,"limit":3}}',
+  '{"limit":1}{"limit":2,"limit":3}',
+])("a repetition that etcd does not read is ignored: %s", (text) => {
+  expect(read(KV.method.range, text).limit).toBe(1n);
+});
+
+test.each(['""', '" "', '"\\n"'])("the blank integer %s is refused, and not read as 0", (text) => {
+  expect(() => read(KV.method.put, `{"lease":${text}}`)).toThrow("lease");
+});
