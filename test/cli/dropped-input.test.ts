@@ -69,6 +69,7 @@ test.each([
   ['{"success": [{"delete": {"key": "k"}, "delete": {"key": "a/1"}}]}', '"delete" twice'],
   [`{"compare": [{"key": "k", "version": 9, "exists": true}], ${PUT}}`, "exactly one"],
   [`{"compare": [{"key": "k", "version": null}], ${PUT}}`, "received null"],
+  [`{"compare": [], "compare": [], ${PUT}}`, '"compare" twice'],
   [`{"compare": null, ${PUT}}`, "received null"],
   ['{"success": [{"put": {"key": "k", "value": "w", "ttl": null}}]}', "ttl"],
   ['{"success": [{"delete_prefix": {"prefix": ""}}]}', "prefix"],
@@ -104,8 +105,6 @@ test("a repetition that drops nothing, or that overrides a setting, is accepted"
   await call("put same v --if-version 0 --if-version 0 --ttl 1m --ttl 1h");
   expect(printed(await call("get same")).ttl_ms).toBeGreaterThan(60_000);
   expect(printed(await call("del --prefix sam --prefix sam"))).toMatchObject({ deleted: 1 });
-  const json = '{"success": [{"put": {"key": "same", "value": "v", "key":"same" }}]}';
-  expect(printed(await call("txn", json))).toMatchObject({ succeeded: true });
-  const entry = '{"key": "same", "value": "w", "ttl": null}';
+  const entry = '{"key": "same", "value": "w", "ttl": null, "key":"same" }';
   expect(printed(await call("import json -", entry))).toMatchObject({ imported: 1 });
 });
