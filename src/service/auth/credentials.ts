@@ -1,4 +1,5 @@
 /** Authenticates a request by its token, password or client certificate. */
+import { isUtf8 } from "node:buffer";
 import { textToByteString } from "../../lib/buffer.nodejs.ts";
 import type { AuthChange } from "../../core/kv/auth/change.ts";
 import { lacksBcrypt } from "../../core/kv/auth/password-hash.ts";
@@ -20,6 +21,8 @@ import type { Writer } from "../writes.ts";
 
 /** The credentials of a request. The first field that is present is used. */
 export interface Credentials {
+  /** Set for Basic credentials that are not UTF-8, and so match no user. */
+  readonly isUnreadable?: true;
   readonly token?: string;
   readonly password?: Password;
   /** The common name of the verified client certificate. */
@@ -79,7 +82,8 @@ export class Authenticator {
    * undefined if the caller must use `identify`.
    */
   known({ credentials, client }: AuthRequest): AuthInfo | null | undefined {
-    const { token, password, certificate } = credentials;
+    const { isUnreadable, token, password, certificate } = credentials;
+    if (isUnreadable) return undefined;
     if (token !== undefined) return this.#ownerOf(hashToken(token)) ?? this.#lookUpCache(token);
     if (password !== undefined) return this.#lookUpCache(cacheKeyOf(password, client));
     if (certificate === undefined) return null;
@@ -99,7 +103,12 @@ export class Authenticator {
     const known = this.known(request);
     if (known !== undefined) return known;
     const { credentials, client } = request;
-    const { token, password } = credentials;
+    const { isUnreadable, token, password } = credentials;
+    if (isUnreadable) {
+      this.#deps.permissions.recordSignIn({ author: null, client }, "WRONG_PASSWORD");
+      const text = "the Basic credentials are not UTF-8: encode the user and the password as UTF-8";
+      throw new ServiceError("WRONG_PASSWORD", text);
+    }
     const isPassword = token === undefined && password !== undefined;
     // Check the rate limit first, so that guesses cannot put load on the leader.
     if (isPassword) this.checkLoginRateLimit(password, client);
@@ -240,7 +249,9 @@ export function parseCredentials(
   if (authorization === undefined) return { certificate };
   const [, scheme = "", rest = ""] = /^(?:(basic|bearer) +)?(.*)$/i.exec(authorization) ?? [];
   if (scheme.toLowerCase() !== "basic") return { token: rest };
-  const text = Buffer.from(rest, "base64").toString("utf8");
+  const bytes = Buffer.from(rest, "base64");
+  if (!isUtf8(bytes)) return { isUnreadable: true };
+  const text = bytes.toString("utf8");
   const colon = text.indexOf(":");
   if (colon === -1) return { password: { user: text, password: "" } };
   return { password: { user: text.slice(0, colon), password: text.slice(colon + 1) } };
