@@ -63,6 +63,17 @@ export function rejectBody(request: FastifyRequest): void {
   throw invalidParam("this request takes no body: give its conditions as parameters or headers");
 }
 
+/** The size limit for the body of a GET, which is enough for those in `BLANK_BODIES`. */
+export const READ_BODY_BYTES_MAX = 16;
+const BLANK_BODIES: readonly string[] = ["", "{}", "null"];
+
+/** Rejects the body of a GET, unless it says nothing. A selection in it would be ignored. */
+export function rejectBodyOfRead({ body }: FastifyRequest): void {
+  if (body === undefined) return;
+  if (Buffer.isBuffer(body) && BLANK_BODIES.includes(body.toString().trim())) return;
+  throw invalidParam("a GET takes no body: give its options as parameters (curl --get)");
+}
+
 /** Checks all fields of a body. Throws ServiceError that names the field and what is wrong. */
 export function validateBody<Schema extends z.ZodType>(
   schema: Schema,

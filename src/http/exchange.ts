@@ -5,6 +5,7 @@ import { must } from "../lib/assert.ts";
 import { abortResponse, Client } from "../net/listener/client.ts";
 import type { RequestHandler, RequestScope } from "../net/request/scope.ts";
 import type { Gate } from "../service/gate.ts";
+import { READ_BODY_BYTES_MAX } from "./body.ts";
 import type { ReceiveBody } from "./body-receiver.ts";
 import { type Failure, HttpError } from "./errors.ts";
 import { authenticate } from "./authenticate.ts";
@@ -75,13 +76,15 @@ export class HttpExchange implements RequestHandler {
     const { method, raw, headers } = request;
     const hasBody = "content-length" in headers || "transfer-encoding" in headers;
     if (!hasBody) return this.#whenServing();
-    if (method === "GET" || method === "HEAD") {
-      // Discard the body, or a watch would hold it in memory for its whole lifetime.
+    const isRead = method === "GET" || method === "HEAD";
+    if (isRead && this.#target.needs !== "service") {
       raw.resume();
       return this.#whenServing();
     }
     scope.timeoutMs = timeoutInHeader(headers) ?? scope.timeoutMs;
-    return this.#target.receiveBody(raw, scope).then((body) => {
+    // A watch would hold a large body in memory for its whole lifetime.
+    const limit = isRead ? READ_BODY_BYTES_MAX : undefined;
+    return this.#target.receiveBody(raw, scope, limit).then((body) => {
       request.body = body;
       return this.#whenServing();
     });

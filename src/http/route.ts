@@ -6,7 +6,14 @@ import { type Call, withNewDeadline } from "../net/request/call.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import type { KvService } from "../service/kv-service.ts";
-import { validateBody, hasBody, jsonFields, rejectBody, rawBytes } from "./body.ts";
+import {
+  validateBody,
+  hasBody,
+  jsonFields,
+  rejectBody,
+  rejectBodyOfRead,
+  rawBytes,
+} from "./body.ts";
 import { type Code, HttpError, invalidParam } from "./errors.ts";
 import {
   COMMON_ERRORS,
@@ -227,7 +234,7 @@ function handlerFor({ gate, responder, clusterId }: ServiceDeps, declared: Route
       wantsEvents || url.includes("?")
         ? parseQuery(url, wanted.query)
         : (defaults ??= Object.freeze(parseQuery(url, wanted.query)));
-    if (isTimed && !isAboutKey) refuseConditions(request);
+    if (wantsEvents || (isTimed && !isAboutKey)) refuseConditions(request);
     const timeout = query["timeout"] as number | undefined;
     const defaultMs = declared.timeoutMs ?? service.timeouts.requestMs;
     const call = createCall(request, exchange, { timeout, defaultMs, checksKey });
@@ -279,7 +286,8 @@ function bodyOf(
   { methods, body: schema, bytes, isBodyOptional, errorHint }: Route,
 ): Pick<RouteContext, "body" | "raw"> {
   if (schema === undefined) {
-    if (methods[0] !== "get") rejectBody(request);
+    if (methods[0] === "get") rejectBodyOfRead(request);
+    else rejectBody(request);
     return NO_BODY;
   }
   const raw = bytes === undefined ? null : rawBytes(request);
@@ -298,7 +306,7 @@ function eventsNotAcceptable(): HttpError {
 /** Rejects ETag conditions on a resource without an ETag, where they would be ignored. */
 function refuseConditions({ headers }: FastifyRequest): void {
   if (headers["if-match"] === undefined && headers["if-none-match"] === undefined) return;
-  throw invalidParam("If-Match and If-None-Match apply only to requests for a single key");
+  throw invalidParam("If-Match and If-None-Match apply only to reads and writes of a single key");
 }
 
 /** A route that each node handles locally, even before it serves clients. */

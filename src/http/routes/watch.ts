@@ -88,8 +88,10 @@ async function watch(
   const { service, scope, request, reply, responder, query } = context;
   const { selection, since: from, isResumed } = parseWatchRequest(context, target);
   const call = { ...createReadCall({ call: context.call, query }), mayForward: true };
+  // A watch that starts at a revision needs no quorum, unless the request asks for one.
+  const { consistency = "stale" } = query;
   const { storeRevision } = await service.reads.waitAndAuthorize(
-    from === null ? call : { ...resuming(call, from), mayBeAhead: !isResumed },
+    from === null ? call : { ...call, consistency, since: from, mayBeAhead: !isResumed },
   );
   const { raw } = reply;
   if (scope.isClosed) return RESPONSE_SENT;
@@ -125,6 +127,8 @@ async function watch(
   return RESPONSE_SENT;
 }
 
+const LOCAL_READ = { consistency: "stale", maxStaleMs: null, minRevision: null } as const;
+
 /** Reads the watched keys as they are at the revision `since`, from this node's own state. */
 async function* pagesOf(
   service: KvService,
@@ -135,16 +139,11 @@ async function* pagesOf(
   for (let start: Key | null = key; start !== null; ) {
     const query: PageQuery = { key: start, end, ...page };
     const { deadline } = callWithTimeout(TIMEOUT_MAX_MS);
-    const pageCall = { ...resuming(call, call.since), deadline };
+    const pageCall = { ...call, ...LOCAL_READ, deadline };
     const { found } = await service.reads.list(query, PIECE_BYTES, pageCall);
     yield found.items;
     start = found.next;
   }
-}
-
-/** A resumed watch reads local state, once this node has reached the revision. */
-function resuming(call: ReadCall, since: number): ReadCall {
-  return { ...call, consistency: "stale", maxStaleMs: null, minRevision: null, since };
 }
 
 function parseWatchRequest({ request, query }: RouteContext<WatchQuery>, target: KeyRange) {
