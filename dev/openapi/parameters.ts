@@ -39,7 +39,7 @@ export const PARAMETERS: Readonly<Record<string, string>> = {
   strict: "return 404 if the key does not exist",
   timeout: "the request timeout; 5s by default",
   token: "the token of the lock",
-  ttl: "the key's TTL in seconds, which may be fractional; keep: leave the TTL unchanged",
+  ttl: "the key's TTL in seconds, which may be fractional; keep: keep that of an existing key",
   verbose: "list the result of each check",
   version: "the version that the key must have; 0: it must not exist",
   wait: "how long to wait for a change (long polling)",

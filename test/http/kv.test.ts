@@ -109,7 +109,7 @@ describe("writing", () => {
     },
   );
 
-  test.each(["# notes\n", '{"value":"not an order"}', "\u0089PNG\r\n\u001a\n\u0000"])(
+  test.each(["# notes\n", '{"value":5,"unit":"ms"}', "\u0089PNG\r\n\u001a\n\u0000"])(
     "a PUT without a content type (curl -T) is stored unchanged: %j",
     async (text) => {
       const bytes = Buffer.from(text, "latin1");
@@ -142,12 +142,44 @@ describe("writing", () => {
     });
   });
 
-  test("ttl=keep creates a missing key without a TTL, unless If-Match forbids that", async () => {
-    const request = { method: "PUT", body: Buffer.from("blue") };
-    const guarded = { ...request, headers: { "if-match": "*" } };
-    expect((await site.send(`${path}?ttl=keep`, guarded)).status).toBe(412);
-    expect((await site.send(`${path}?ttl=keep`, request)).status).toBe(201);
+  test("ttl=keep does not create a key, on any route", async () => {
+    const body = { value: "v", ttl: "keep" };
+    const success = [{ put: { key: `${key}-other`, value: "v" } }, { put: { key, ...body } }];
+    const headers = { "idempotency-key": key };
+    const replies = [
+      await site.send(`${path}?ttl=keep`, { method: "PUT", body: "blue" }),
+      await site.send(path, { method: "PUT", headers, body }),
+      await site.send(path, { method: "PUT", headers, body }),
+      await site.send(`/keys/${key}/`, { method: "POST", body }),
+      await site.send("/v1/txn", { method: "POST", body: { success } }),
+    ];
+    for (const reply of replies) {
+      expect(failureIn(reply)).toEqual({
+        status: 404,
+        code: "KEY_NOT_FOUND",
+        outcome: "not_applied",
+      });
+      expect(errorIn(reply).error).toContain("to create the key");
+    }
+    expect(replies[2]?.headers["idempotency-replayed"]).toBe("true");
+    expect((await site.send(path)).status).toBe(404);
+    expect((await site.send(`${path}-other`)).status).toBe(404);
+  });
+
+  test("ttl=keep updates a key that does not expire", async () => {
+    await put({ value: "a" });
+    expect((await put({ value: "b", ttl: "keep" })).status).toBe(200);
     expect(await bodyOf(site.send(path))).not.toHaveProperty("ttl_ms");
+  });
+
+  test("a transaction's get names the lease of a key", async () => {
+    const { lease } = await bodyOf(put({ value: "a", ttl: 600 }));
+    const get = { get: { key } };
+    expect(lease).toBeDefined();
+    for (const success of [[get], [get, { delete: { key } }]]) {
+      const { results } = await bodyOf(site.send("/v1/txn", { method: "POST", body: { success } }));
+      expect((results as unknown[])[0]).toMatchObject({ get: { items: [{ lease }] } });
+    }
   });
 
   test("an empty raw body stores an empty value", async () => {

@@ -2,6 +2,7 @@
 import { isUtf8 } from "node:buffer";
 import { z } from "zod";
 import type { PlainCommand } from "../../core/kv/commands/command.ts";
+import type { SuccessResult } from "../../core/kv/commands/result.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
 import { type LeaseChoice, NO_LEASE } from "../../core/kv/commands/operation.ts";
 import type { LeaseId } from "../../core/kv/mvcc/version.ts";
@@ -49,7 +50,9 @@ export const putFields = {
     .nonnegative()
     .optional()
     .describe("the version that the key must have; 0: it must not exist"),
-  ttl: ttlOrKeep.optional().describe("the key's TTL in seconds; keep: leave the TTL unchanged"),
+  ttl: ttlOrKeep
+    .optional()
+    .describe("the key's TTL in seconds; keep: leave the TTL of an existing key unchanged"),
   lease: leaseId.optional(),
 };
 
@@ -105,10 +108,10 @@ export const keyRoutes = [
     successes: { 200: json(simpleValue, PUT_RESPONSE_HEADERS) },
     example: { url: "/keys/greeting/", body: { value: "hello" } },
     async handle(context) {
-      const { service, call, path, body } = context;
+      const { path, body } = context;
       const key = keyFromPath(path, PREFIX);
       const value = textValue(body.value);
-      const done = await service.write(buildPutCommand(key, value, context), call);
+      const done = await putKey(key, value, context);
       const result = () => ({ value: body.value });
       return {
         status: 200,
@@ -153,19 +156,33 @@ interface WriteOptions {
   readonly lease?: LeaseId | undefined;
 }
 
-/** Builds a put command. Throws ServiceError if an option is in both the query and the body. */
-export function buildPutCommand(
+/** Writes a key. Throws ServiceError if an option is in both the query and the body. */
+export function putKey(
   key: Key,
   value: Uint8Array,
-  { request, query, body }: RouteContext<WriteOptions, WriteOptions>,
-): PlainCommand {
+  { service, call, request, query, body }: RouteContext<WriteOptions, WriteOptions>,
+): Promise<SuccessResult> {
   const lease = leaseFromOptions({
     ttl: queryOrBody("ttl", query.ttl, body.ttl),
     lease: queryOrBody("lease", query.lease, body.lease),
   });
   const version = queryOrBody("version", query.version, body.version);
   const conditions = writeConditions(request.headers, version);
-  return { type: "put", key, value, lease, conditions, returnPrevious: query.prev === true };
+  const returnPrevious = query.prev === true;
+  const written = service.write(
+    { type: "put", key, value, lease, conditions, returnPrevious },
+    call,
+  );
+  return lease.kind === "mustKeep" ? written.catch(explainMissingTtl) : written;
+}
+
+/** Rethrows the error of a write with `ttl=keep`. For a missing key, it adds the remedy. */
+export function explainMissingTtl(error: unknown): never {
+  if (!(error instanceof ServiceError) || error.code !== "KEY_NOT_FOUND") throw error;
+  const text =
+    "there is no such key, so its TTL cannot be kept: to create the key, give it a new TTL or a " +
+    "lease, or omit the option";
+  throw new ServiceError(error.code, text, { details: error.details, isReplay: error.isReplay });
 }
 
 export function buildDeleteCommand(
@@ -183,7 +200,7 @@ export function leaseFromOptions({ ttl, lease }: Omit<WriteOptions, "version">):
   }
   if (lease !== undefined) return { kind: "lease", id: lease };
   if (ttl === undefined) return NO_LEASE;
-  return ttl === "keep" ? { kind: "keep" } : { kind: "ttl", ttlMs: ttl };
+  return ttl === "keep" ? { kind: "mustKeep" } : { kind: "ttl", ttlMs: ttl };
 }
 
 /** The error includes the store's revision, which the client can pass as `since` to wait. */

@@ -5,6 +5,7 @@ import type { SuccessResult } from "../../core/kv/commands/result.ts";
 import { parseValue } from "../body.ts";
 import type { Headers } from "../errors.ts";
 import { serializeJson } from "../incremental-json.ts";
+import { refuseMislabeledPut } from "../mislabeled-put.ts";
 import { deleteParams, flag, pastParams, readParams, waitParams, writeParams } from "../params.ts";
 import {
   component,
@@ -32,13 +33,7 @@ import { counter, deleteResult, keyValue, putResult } from "../openapi/responses
 import { serializeItem, serializeExpiry, serializeMetadata } from "./serializers.ts";
 import { revisionOf } from "./history.ts";
 import { readOrWait } from "./long-poll.ts";
-import {
-  buildDeleteCommand,
-  noSuchKey,
-  putFields,
-  buildPutCommand,
-  KEY_SLASHES_NOTE,
-} from "./keys.ts";
+import { buildDeleteCommand, noSuchKey, putFields, putKey, KEY_SLASHES_NOTE } from "./keys.ts";
 import { runOperation, txnHeaders } from "./txn.ts";
 import { encoding, incrementFields } from "./txn-body.ts";
 import { keyWatchHandler } from "./watch.ts";
@@ -53,6 +48,8 @@ const kvBody = component("PutRequest", "Like Value, but accepts any bytes in bas
   ...putFields,
   encoding: encoding.optional(),
 });
+
+const PUT_FIELDS: ReadonlySet<string> = new Set(Object.keys(kvBody.shape));
 
 export const kvRoutes = [
   route({
@@ -101,7 +98,9 @@ export const kvRoutes = [
     id: "putKey",
     path: PATH,
     summary: "Write a key",
-    description: `A body that is not of type JSON is stored unchanged. ${KEY_SLASHES_NOTE}`,
+    description:
+      "A body that is not of type JSON is stored unchanged. Text that is the JSON of a put is " +
+      `refused, unless its type is ${BYTES_TYPE}. ${KEY_SLASHES_NOTE}`,
     query: { ...writeParams, prev: flag() },
     body: kvBody,
     bytes: { [BYTES_TYPE]: bytes, "text/plain": bytes },
@@ -111,10 +110,11 @@ export const kvRoutes = [
     },
     example: { url: "/v1/kv/app/color", body: { value: "blue" } },
     async handle(context) {
-      const { service, call, path, query, body, raw } = context;
+      const { path, query, body, raw, request } = context;
       const key = keyFromPath(path, PREFIX);
+      if (raw !== null) refuseMislabeledPut(raw, request.headers["content-type"], PUT_FIELDS);
       const value = raw ?? parseValue(body.value, body.encoding);
-      const done = await service.write(buildPutCommand(key, value, context), call);
+      const done = await putKey(key, value, context);
       const { current, previous } = done;
       const result = () => ({
         key: byteStringToText(key),

@@ -16,6 +16,7 @@ import { json, TXN_RESPONSE_HEADERS, WRITE_ERRORS } from "../openapi/common.ts";
 import { jsonResponse, writeHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { deleteResult, txnResult } from "../openapi/responses.ts";
+import { explainMissingTtl } from "./keys.ts";
 import { encoding, parsePrefixRange, txnBody, txnFromBody } from "./txn-body.ts";
 import { serializeResults } from "./txn-results.ts";
 
@@ -70,6 +71,7 @@ export const txnRoutes = [
       "INVALID_KEY",
       "KEY_TOO_LONG",
       "INVALID_VALUE",
+      "KEY_NOT_FOUND",
       "LEASE_NOT_FOUND",
       "NOT_A_NUMBER",
       "READ_TIMEOUT",
@@ -89,7 +91,8 @@ export const txnRoutes = [
       if (fail !== undefined && txn.failure.length > 0) {
         throw invalidParam('fail=409 cannot be used with operations in "failure"');
       }
-      const done = await service.txn(txn, call);
+      // Only a put with `ttl=keep` can fail for a missing key.
+      const done = await service.txn(txn, call).catch(explainMissingTtl);
       const { revision } = done;
       const { succeeded, results } = must(done.txn, "the transaction has no result");
       if (fail !== undefined && !succeeded) {
