@@ -40,7 +40,8 @@ function isPut(body: Uint8Array, putFields: ReadonlySet<string>): boolean {
     const text = uncheckedUtf8(body, "the body");
     let hasValue = false;
     // Most JSON documents are ruled out by their first name, without being parsed.
-    for (const name of outerFieldNames(text)) {
+    for (const json of outerFieldNames(text)) {
+      const name = JSON.parse(bufferOf(json).toString()) as string;
       if (!putFields.has(name)) return false;
       hasValue ||= name === "value";
     }

@@ -96,13 +96,11 @@ function measureShape(
   return { parts: colons + commas, colons, depth: deepest, outside };
 }
 
-const decoder = new TextDecoder();
-
 /**
- * Yields the names of the outermost object's fields, and scans only as far as the caller reads.
- * Throws SyntaxError for an invalid name, and unless the brackets enclose the whole text.
+ * Yields the JSON of each field's name in the outermost object, and scans only as far as the caller
+ * reads. Throws SyntaxError unless that object's braces enclose the whole text.
  */
-export function* outerFieldNames(text: Uint8Array): Generator<string, void> {
+export function* outerFieldNames(text: Uint8Array): Generator<Uint8Array, void> {
   let depth = 0;
   let hasBegun = false;
   let stringStart = 0;
@@ -116,9 +114,7 @@ export function* outerFieldNames(text: Uint8Array): Generator<string, void> {
       at = endOfString(text, at + 1);
     } else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) depth += 1;
     else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) depth -= 1;
-    else if (byte === COLON && depth === 1) {
-      yield JSON.parse(decoder.decode(text.subarray(stringStart, at))) as string;
-    }
+    else if (byte === COLON && depth === 1) yield text.subarray(stringStart, at);
   }
   if (depth > 0) throw notAnObject();
 }

@@ -102,8 +102,8 @@ async function del(name: string): Promise<number> {
 }
 
 test.each([
-  ["no lease", () => ({})],
-  ["a TTL", () => ({ ttl: 600 })],
+  ["no lease", async () => ({})],
+  ["a TTL", async () => ({ ttl: 600 })],
   ["a lease", () => grant(7)],
   ["a lease with a large id", () => grant("9007199254740993")],
 ])("every event names the lease as a read does, for a key with %s", async (_name, expiryOf) => {

@@ -1,5 +1,4 @@
 /** Authenticates a request by its token, password or client certificate. */
-import { isUtf8 } from "node:buffer";
 import { textToByteString } from "../../lib/buffer.nodejs.ts";
 import type { AuthChange } from "../../core/kv/auth/change.ts";
 import { lacksBcrypt } from "../../core/kv/auth/password-hash.ts";
@@ -250,8 +249,9 @@ export function parseCredentials(
   const [, scheme = "", rest = ""] = /^(?:(basic|bearer) +)?(.*)$/i.exec(authorization) ?? [];
   if (scheme.toLowerCase() !== "basic") return { token: rest };
   const bytes = Buffer.from(rest, "base64");
-  if (!isUtf8(bytes)) return { isUnreadable: true };
   const text = bytes.toString("utf8");
+  // Decoding replaces the bytes that are not UTF-8.
+  if (!bytes.equals(Buffer.from(text))) return { isUnreadable: true };
   const colon = text.indexOf(":");
   if (colon === -1) return { password: { user: text, password: "" } };
   return { password: { user: text.slice(0, colon), password: text.slice(colon + 1) } };
