@@ -133,7 +133,6 @@ const REFUSED: Readonly<Record<string, readonly Row[]>> = {
     ["GET /v1/kv/k?revision=2", "", EVENTS],
     ["GET /v1/kv/k", "", EVENTS, 'if-match: "1"'],
     ["GET /keys/k/", "", EVENTS, 'if-none-match: "1"'],
-    ["PUT /v1/auth", '{"enabled":false,"password":"a new password"}'],
   ],
 };
 

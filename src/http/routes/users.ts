@@ -66,11 +66,6 @@ export const userRoutes = [
     errors: [...WRITE_ERRORS, "ROOT_NOT_FOUND", "ROOT_WITHOUT_ROLE"],
     example: { url: AUTH, body: { enabled: false } },
     async handle({ service, call, body: { enabled, password } }) {
-      if (!enabled && password !== undefined) {
-        throw invalidParam(
-          'omit "password" to disable authentication, or set it at /v1/users/root',
-        );
-      }
       if (enabled) await service.users.enable(password ?? null, call);
       else await service.users.change({ type: "disable" }, call);
       return jsonResponse({ enabled, user: callerName(call) });
