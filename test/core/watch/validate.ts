@@ -121,8 +121,10 @@ function nameOf({ kind, key, revision }: Change): string {
   return `${kind} of ${key} at ${revision}`;
 }
 
+/** Omits the lease, because the expected changes do not know the ids that the store assigns. */
 function sorted(data: unknown): string {
-  return JSON.stringify(Object.entries(data ?? {}).sort(([a], [b]) => (a < b ? -1 : 1)));
+  const fields = Object.entries(data ?? {}).filter(([name]) => name !== "lease");
+  return JSON.stringify(fields.sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
 /** Parses Server-Sent Events incrementally. Comments and `retry` are recorded separately. */

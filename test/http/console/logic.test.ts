@@ -150,7 +150,7 @@ describe("a transaction", () => {
         { key: "\xff", target: "modRevision", relation: "=", number: 0 },
       ],
       success: [
-        { type: "put", key: "b", lease: { kind: "keep" } },
+        { type: "put", key: "b", lease: { kind: "mustKeep" } },
         { type: "delete", key: "c" },
         { type: "put", key: "\xff", lease: { kind: "none" } },
       ],
