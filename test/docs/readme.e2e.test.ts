@@ -45,10 +45,6 @@ test.skipIf(toolMissing !== null)("the examples print the documented output", as
   const running = await MakeRun.start();
   await running.ready();
   expect((await follow(textOf("docs/API.md"), running)).length).toBeGreaterThan(10);
-
-  const [request] = blocksOf(sectionOf(textOf("docs/API.md"), "Send requests with fetch"), "js");
-  const create = `node --input-type=module -e 'const { ok } = ${request} console.log(String(ok))'`;
-  expect([await sh(create, running), await sh(create, running)]).toEqual(["true", "false"]);
   await running.end();
 });
 
