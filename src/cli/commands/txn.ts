@@ -7,7 +7,7 @@ import { decodeText, readFileBytes, toUtf8 } from "../../lib/text.nodejs.ts";
 import { onlyOnce, readName } from "../argument-parsers.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { isStandardInput, readAll, standardInput } from "../input.ts";
-import { repeatedFieldIn } from "../repeated-fields.ts";
+import { repeatedFieldIn } from "../../lib/repeated-fields.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "../session.ts";
 
 interface TxnFlags extends CommonOptions {
