@@ -2,10 +2,10 @@
 import { isUtf8 } from "node:buffer";
 import { z } from "zod";
 import type { PlainCommand } from "../../core/kv/commands/command.ts";
-import type { SuccessResult } from "../../core/kv/commands/result.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
 import { type LeaseChoice, NO_LEASE } from "../../core/kv/commands/operation.ts";
 import type { LeaseId } from "../../core/kv/mvcc/version.ts";
+import type { WriteResult } from "../../service/write-command.ts";
 import { bufferOf } from "../../lib/buffer.nodejs.ts";
 import { ServiceError } from "../../net/request/errors.ts";
 import { textValue } from "../body.ts";
@@ -161,7 +161,7 @@ export function putKey(
   key: Key,
   value: Uint8Array,
   { service, call, request, query, body }: RouteContext<WriteOptions, WriteOptions>,
-): Promise<SuccessResult> {
+): Promise<WriteResult> {
   const lease = leaseFromOptions({
     ttl: queryOrBody("ttl", query.ttl, body.ttl),
     lease: queryOrBody("lease", query.lease, body.lease),
