@@ -111,7 +111,7 @@ export const clients: readonly Mutation[] = [
     edits: [
       {
         file: waiters,
-        from: 'if (term !== position.term) done({ kind: "lost" });',
+        from: 'if (term !== position.term || result === null) done({ kind: "lost" });',
         to: 'if (result === null) done({ kind: "lost" });',
       },
     ],
