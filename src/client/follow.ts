@@ -4,7 +4,7 @@ import { Freshness } from "./freshness.ts";
 import { LinkedController } from "./linked-controller.ts";
 import type { Entry } from "./values.ts";
 import { batchesOf, checkOptions, rangeOf, type WatchHooks, type WatchOptions } from "./watch.ts";
-import type { Batch, PutEvent } from "./watch-stream.ts";
+import type { Batch } from "./watch-stream.ts";
 
 export type Entries = ReadonlyMap<string, Entry>;
 
@@ -103,7 +103,7 @@ export class Followed<T> {
       // This body must not await: other code could then see a part of a revision.
       for await (const batch of batchesOf(caller, { ...range, initial: true, signal, hooks })) {
         for (const event of batch.events) {
-          if (event.type === "put") entries.set(event.key, entryOf(event));
+          if (event.type === "put") entries.set(event.key, event);
           if (event.type === "delete" || event.type === "expire") entries.delete(event.key);
           if (event.type === "reset") {
             entries = new Map();
@@ -130,11 +130,6 @@ export class Followed<T> {
     this.#next.resolve();
     this.#next = Promise.withResolvers();
   }
-}
-
-function entryOf(event: PutEvent): Entry {
-  const { type: _type, revision: _revision, previous: _previous, ...entry } = event;
-  return entry;
 }
 
 /** Creates a `Followed`, and waits for its first value. Rejects with QuorateError. */

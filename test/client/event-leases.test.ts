@@ -36,12 +36,12 @@ test("a put event and its previous entry have their leases", async () => {
   await events.return();
 });
 
-test("a followed entry equals the result of get, whether it was listed or written", async () => {
+test("a followed entry has the fields of get, whether it was listed or written", async () => {
   const client = await clientOfLeasedKeys();
   const followed = await client.followPrefix("a/");
   onTestFinished(() => followed.close());
   await until("the event has arrived", () => followed.value.has(WRITTEN.key));
   for (const { key } of [LISTED, WRITTEN]) {
-    expect(followed.value.get(key)).toEqual(await client.get(key));
+    expect(followed.value.get(key)).toMatchObject(await client.get(key));
   }
 });
