@@ -18,7 +18,7 @@ const operation = fc.oneof(
 const count = { increment: { key: "count" } };
 const branch = fc.array(operation, { maxLength: 4 }).map((operations) => [...operations, count]);
 const compare = fc.array(fc.record({ key, exists: fc.boolean() }), { maxLength: 1 });
-const transactions = fc.sample(fc.record({ compare, success: branch, failure: branch }), {
+const transactions = await fc.sample(fc.record({ compare, success: branch, failure: branch }), {
   seed: 1,
   numRuns: 120,
 });
