@@ -89,6 +89,35 @@ describe.runIf(process.platform === "linux")("the processes of a program", () =>
     expect(running.stdout).not.toContain("next step");
   });
 
+  test.for(["proc", "ps"])("end if the command is killed (%s)", async (name, { skip }) => {
+    skip(name === "ps" && !has("ps"), "no ps");
+    const withoutVariables = name === "ps" ? "" : "env -i";
+    const script = [
+      `env -u QUORATE_RUN_IDS ${WORK.replace("pid", "daemon")} &`,
+      `(${WORK} &)`,
+      `(trap '' TERM; setsid ${WORK} &)`,
+      `(trap '' TERM; exec ${withoutVariables} ${WORK}) &`,
+      `exec ${withoutVariables} sh -c 'trap "" TERM; echo pid $$.; while sleep 0.1; do :; done'`,
+    ];
+    const others = await workersOf(lock(`spared-${name}`, WORK));
+    const env = name === "ps" ? { NODE_OPTIONS: AS_MAC } : {};
+    const running = lock(`orphans-${name}`, script.join("\n"), env);
+    const pids = await workersOf(running, script.length - 1);
+    await until("the daemon runs", () => running.stdout.includes("daemon"));
+    const daemon = await workersOf({ stdout: `pid ${/daemon (\d+)/.exec(running.stdout)?.[1]}.` });
+    running.signal("SIGKILL");
+    await expect.poll(() => pids.filter(isRunning)).toEqual([]);
+    expect([...daemon, ...others].map(isRunning)).toEqual([true, true]);
+  });
+
+  test("get SIGTERM first if the command is killed", async () => {
+    const script = `trap 'echo cleaned; exit' TERM; ${WORK} & wait`;
+    const running = fixture.start(["lock", "gentle", "--ttl", "5m", "--", "sh", "-c", script]);
+    await workersOf(running);
+    running.signal("SIGKILL");
+    await expect.poll(() => running.stdout).toContain("cleaned");
+  });
+
   test("finish their cleanup before an interrupted command releases the lock", async () => {
     const child = `trap '${QUORATE} lock list; exit' TERM; ${WORK} & wait`;
     const running = lock("cleanup", `(${child}); true`);

@@ -22,6 +22,14 @@ interface ProcessInfo {
   readonly environment: () => string;
 }
 
+/** What identifies the processes of a program. */
+export interface TreeMembers {
+  /** The ID in their environment. */
+  readonly id: string;
+  /** The start time of each known member, by its pid. Parents come first. */
+  readonly startTimes: ReadonlyMap<number, number>;
+}
+
 type Exit = [code: number | null, signal: NodeJS.Signals | null];
 
 /** Members are noted at this interval, because a signal can orphan them. `ps` is slow. */
@@ -32,14 +40,17 @@ const NOTICE_ROUND = 10;
 
 export class ProcessTree {
   readonly #warn: (text: string) => void;
+  readonly #onMembers: ((members: TreeMembers) => void) | undefined;
   readonly #id = randomUUID();
   /** The start time of each member in the last scan. It stays a member when its parent exits. */
   #seen = new Map<number, number>();
   /** The pid of the program, while it runs. */
   root: number | undefined;
 
-  constructor(warn: (text: string) => void) {
+  /** `onMembers` is called before the program starts, and after each scan. */
+  constructor(warn: (text: string) => void, onMembers?: (members: TreeMembers) => void) {
     this.#warn = warn;
+    this.#onMembers = onMembers;
   }
 
   /** Runs the program with inherited stdio until it exits. Rejects if it cannot be started. */
@@ -48,8 +59,11 @@ export class ProcessTree {
     const ids = `${process.env["QUORATE_RUN_IDS"] ?? ""} ${this.#id}`.trim();
     // QUORATE_RUN tells `env -u QUORATE_RUN_IDS`, which exempts a process, from `env -i` and sudo.
     const env = { ...process.env, ...given, QUORATE_RUN_IDS: ids, QUORATE_RUN: "1" };
+    this.#onMembers?.({ id: this.#id, startTimes: this.#seen });
     const child = spawn(name, args, { stdio: inheritedStdio(), env });
     this.root = child.pid;
+    // The program may replace its environment long before the next scan.
+    if (this.#onMembers !== undefined) this.scan();
     const scanner = setInterval(() => this.scan(), SCAN_MS);
     try {
       return (await once(child, "exit")) as Exit;
@@ -80,6 +94,7 @@ export class ProcessTree {
       seen.set(pid, started);
     }
     if (self !== undefined) this.#seen = seen;
+    this.#onMembers?.({ id: this.#id, startTimes: this.#seen });
     if (groupSignal === undefined) return [...members];
     const outside = new Set(all.filter(({ group }) => group !== self?.group).map(({ pid }) => pid));
     return [...members].filter((pid) => outside.has(pid) || hasAction(pid, groupSignal, "ignore"));

@@ -1,7 +1,7 @@
 /**
  * Receives the signals for a program, and finds out whether they were sent to the whole process
  * group, as by a terminal, systemd or `timeout`. A signal does not tell, so a shell in the group is
- * a witness.
+ * a witness. That shell also outlives this process if it is killed, and can then end the program.
  */
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
@@ -9,6 +9,7 @@ import { createInterface } from "node:readline";
 import type { Writable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
+import { ORPHAN_SCRIPT } from "./orphan-script.ts";
 
 const NOT_PASSED_ON = new Set([
   // These cannot be caught, or suspend and resume the command with its job.
@@ -22,14 +23,27 @@ const ALL_SIGNALS = Object.keys(constants.signals) as NodeJS.Signals[];
 const SIGNALS = ALL_SIGNALS.filter((name) => !NOT_PASSED_ON.has(name));
 /** systemd and `timeout` signal this process first, and the others within this time. */
 const SPREAD_MS = 200;
-/** Prints the number of each signal that it gets, and an empty line for each line that it reads. */
-const WITNESS = `for n do trap "echo $n; hit=1" $n; done; trap '' PIPE XFSZ
-  while hit=; read line && echo || [ "$hit" ]; do :; done`;
+/**
+ * Prints the number of each signal that it gets, and an empty line for each empty line that it
+ * reads. At the end of its input, it carries out the last order, unless that is empty.
+ */
+const WITNESS = `${ORPHAN_SCRIPT}
+  for n do trap "echo $n; hit=1" $n; done; trap '' PIPE XFSZ
+  take() { case $word in order) order=$rest ;; *) echo ;; esac; }
+  while hit=; read -r word rest && take || [ "$hit" ]; do :; done
+  trap '' "$@"
+  [ -z "$order" ] || end_orphans $order`;
 
-/** Calls `handle` once for each signal. Returns a function that stops listening. */
+export interface SignalListener {
+  /** Sets the `orphanOrder` that is carried out if this process dies before `stop`. */
+  readonly leaveOrder: (order: string) => void;
+  readonly stop: () => void;
+}
+
+/** Calls `handle` once for each signal. */
 export function onProgramSignal(
   handle: (signal: NodeJS.Signals, isForGroup: Promise<boolean>) => void,
-): () => void {
+): SignalListener {
   const witness = new Witness();
   const spreading = new Set<NodeJS.Signals>();
   const judge = async (signal: NodeJS.Signals): Promise<boolean> => {
@@ -46,9 +60,12 @@ export function onProgramSignal(
     if (!spreading.has(signal)) handle(signal, judge(signal));
   };
   for (const signal of SIGNALS) process.on(signal, listener);
-  return () => {
-    for (const signal of SIGNALS) process.off(signal, listener);
-    witness.dismiss();
+  return {
+    leaveOrder: (order) => witness.leaveOrder(order),
+    stop: () => {
+      for (const signal of SIGNALS) process.off(signal, listener);
+      witness.dismiss();
+    },
   };
 }
 
@@ -60,6 +77,7 @@ function idleMs(): number {
 class Witness {
   readonly #seenAt = new Map<number, number>();
   readonly #waiting: (() => void)[] = [];
+  #order = "";
   /** Null if no shell runs. */
   #input = unlessRefused(() => this.#start());
 
@@ -73,14 +91,21 @@ class Witness {
     return at !== undefined && at >= since;
   }
 
+  leaveOrder(order: string): void {
+    if (order !== this.#order) this.#input?.write(`order ${order}\n`);
+    this.#order = order;
+  }
+
   dismiss(): void {
-    this.#input?.destroy();
+    this.leaveOrder("");
+    this.#input?.end();
     this.#input = null;
   }
 
   #start(): Writable {
     const args = ["-c", WITNESS, "sh", ...SIGNALS.map((name) => String(constants.signals[name]))];
-    const shell = spawn("/bin/sh", args, { stdio: ["pipe", "pipe", "ignore"], env: {} });
+    const env = { PATH: ["/usr/bin", "/bin", process.env["PATH"]].filter(Boolean).join(":") };
+    const shell = spawn("/bin/sh", args, { stdio: ["pipe", "pipe", "ignore"], env });
     // Without a witness, every signal is passed on.
     for (const emitter of [shell, shell.stdin]) emitter.on("error", () => {});
     createInterface(shell.stdout).on("line", (line) => {
@@ -93,6 +118,7 @@ class Witness {
       this.#input &&= signal === null ? null : unlessRefused(() => this.#start());
       for (const resolve of this.#waiting.splice(0)) resolve();
     });
+    if (this.#order !== "") shell.stdin.write(`order ${this.#order}\n`);
     return shell.stdin;
   }
 }

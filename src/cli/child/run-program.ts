@@ -2,7 +2,8 @@
 import type { Lock } from "../../client/index.ts";
 import { exitCodeOf, hasAction, SHUTDOWN_SIGNALS } from "../../server/process/signals.ts";
 import { CommandError, EXIT, NOHUP } from "../exit.ts";
-import { ProcessTree } from "./process-tree.ts";
+import { orphanOrder } from "./orphan-script.ts";
+import { ProcessTree, type TreeMembers } from "./process-tree.ts";
 import { onProgramSignal } from "./program-signals.ts";
 
 export interface ProgramOptions {
@@ -11,12 +12,19 @@ export interface ProgramOptions {
   readonly warn: (text: string) => void;
   /** The program may run only while this lock is held. */
   readonly lock?: Lock;
+  /** The TTL of the lock. If it is set, the program does not outlive this process. */
+  readonly ttlMs?: number;
   /** The time from a stop, or from the loss of the lock, until SIGKILL. */
   readonly graceMs?: number | undefined;
 }
 
 /** Without a lock, the work must end soon. A stop has no limit by default. */
 const LOST_GRACE_MS = 5_000;
+/**
+ * The part of the TTL between SIGTERM and SIGKILL if this process is killed. The client gives a
+ * lock up when a twentieth is left, so this fits even if the last renewals have failed.
+ */
+const ORPHAN_GRACE_SHARE = 1 / 25;
 /** These end the whole work. Other signals are only passed on to the program. */
 const STOP_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set([...SHUTDOWN_SIGNALS, "SIGQUIT"]);
 
@@ -38,10 +46,13 @@ export function splitAtDashes(args: readonly string[], line: readonly string[]) 
  */
 export async function runProgram(
   words: readonly string[],
-  { env, warn, lock, graceMs }: ProgramOptions,
+  { env, warn, lock, ttlMs, graceMs }: ProgramOptions,
 ): Promise<number> {
   lock?.throwIfLost();
-  const tree = new ProcessTree(warn);
+  const orphanGraceMs = Math.min((ttlMs ?? 0) * ORPHAN_GRACE_SHARE, graceMs ?? LOST_GRACE_MS);
+  const leaveOrder = (members: TreeMembers): void =>
+    listener.leaveOrder(orphanOrder(members, orphanGraceMs));
+  const tree = new ProcessTree(warn, ttlMs === undefined ? undefined : leaveOrder);
   let stops = 0;
   const passOn = async (signal: NodeJS.Signals, isForGroup: Promise<boolean>): Promise<void> => {
     if (signal === "SIGHUP" && (NOHUP !== null || hasAction(tree.root, signal, "ignore"))) return;
@@ -64,7 +75,7 @@ export async function runProgram(
     void tree.killAfter(graceMs ?? LOST_GRACE_MS);
   };
   // Handlers are installed before the spawn, so that an early signal cannot orphan the child.
-  const stopListening = onProgramSignal((signal, isForGroup) => void passOn(signal, isForGroup));
+  const listener = onProgramSignal((signal, isForGroup) => void passOn(signal, isForGroup));
   lock?.signal.addEventListener("abort", onLost);
   const exited = tree.run(NOHUP === null ? words : [NOHUP, ...words], env);
   try {
@@ -79,7 +90,7 @@ export async function runProgram(
   } finally {
     if (lock?.signal.aborted) await tree.awaitExit();
     lock?.signal.removeEventListener("abort", onLost);
-    stopListening();
+    listener.stop();
   }
 }
 

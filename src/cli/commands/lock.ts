@@ -39,7 +39,8 @@ The program gets these variables to guard its writes with (quorate txn --help ha
   QUORATE_LOCK_KEY    the key of the lock; its create_revision is the token
 
 The lock is held until the program exits. After a signal, it is held until the processes that the
-program has started have exited too. If the lock may be lost, they all get SIGTERM, then SIGKILL.
+program has started have exited too. If the lock may be lost, or if this command is killed, they
+all get SIGTERM, then SIGKILL.
 
 --wait 0s skips a program only while another host holds the lock. To run a scheduled job on one
 host, hold the lock for longer than the hosts' start times differ, as in the second example.
@@ -150,7 +151,7 @@ export async function lockAndRun(
     const env = { ...environment, ...guard };
     try {
       signal.throwIfAborted();
-      return await runProgram(words, { env, warn, lock, graceMs: grace });
+      return await runProgram(words, { env, warn, lock, ttlMs: ttl, graceMs: grace });
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       const text = `${error.message}; check whether the program left partial work`;
