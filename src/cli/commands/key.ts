@@ -151,11 +151,12 @@ async function put(
   const options = { ttlMs, keepTtl, lease, ...conditions, previous };
   const result = await client.put(key, value, options);
   const { version, revision } = result;
-  const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value;
+  // Bytes come from standard input, which is the way to pass a secret.
+  const echo = typeof value === "string" ? valueToJson(new TextEncoder().encode(value)) : {};
   const before = previous === true ? (result.previous ?? null) : undefined;
   const data = {
     key,
-    ...valueToJson(bytes),
+    ...echo,
     version,
     revision,
     ...(before !== undefined && { prev: before === null ? null : entryToJson(before) }),
