@@ -32,7 +32,7 @@ import { addTopCommand } from "./commands/top.ts";
 import { addTxnCommand } from "./commands/txn.ts";
 import { addUndoCommand } from "./undo/command.ts";
 import { addUserCommands } from "./commands/user.ts";
-import { normalizeVariables, variableWarnings } from "./variables.ts";
+import { normalizeVariables, refuseMisspelledVariables, variableWarnings } from "./variables.ts";
 import { addWatchCommand } from "./commands/watch.ts";
 import { formatChoices } from "./choices.ts";
 import { AmbiguousArgumentError, OperatorError } from "../lib/operator-error.ts";
@@ -104,13 +104,17 @@ export async function runCommandLine(): Promise<void> {
   normalizeVariables(process.env);
   const warnings = variableWarnings(program, process.env);
   program.hook("preAction", (_program, command) => {
+    if (command.name() !== "complete") refuseMisspelledVariables(program, process.env);
     // Skipped for `serve`, which logs the warnings itself, and for shell completion.
     if (!["serve", "complete"].includes(command.name())) warnings.splice(0).forEach(warn);
     wildcardWarnings(command).forEach(warn);
   });
   try {
     const etcdArgs = etcdArguments(process);
-    if (etcdArgs !== null) return await runAsEtcd(etcdArgs, program);
+    if (etcdArgs !== null) {
+      refuseMisspelledVariables(program, process.env);
+      return await runAsEtcd(etcdArgs, program);
+    }
     await program.parseAsync(moveGlobalOptionsAfterCommand(program, process.argv.slice(2)), {
       from: "user",
     });

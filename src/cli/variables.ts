@@ -1,7 +1,8 @@
-/** Normalizes the client's `QUORATE_*` environment variables, and warns about unknown ones. */
+/** Normalizes the client's `QUORATE_*` environment variables, and checks for unknown ones. */
 import type { Command } from "commander";
 import { trimEnvValue } from "../lib/text.nodejs.ts";
-import { nearestName } from "../lib/parse.ts";
+import { isOneSlipFrom, nearestName } from "../lib/parse.ts";
+import { CommandError, EXIT } from "./exit.ts";
 
 type Environment = Record<string, string | undefined>;
 
@@ -32,15 +33,41 @@ export function normalizeVariables(env: Environment): void {
   }
 }
 
+/**
+ * Throws CommandError for a variable that is almost a known one. Without its value, a node may be
+ * open to all, or a command may go to the wrong cluster.
+ */
+export function refuseMisspelledVariables(program: Command, env: Readonly<Environment>): void {
+  const known = knownVariables(program);
+  // One slip leaves either the start or the end of QUORATE_ intact.
+  for (const name of unknownVariables(known, env).filter((each) => /QUO|TE_/i.test(each))) {
+    const meant = [...known].filter((each) => isOneSlipFrom(name, each));
+    if (meant.length === 0 || meant.some((each) => trimEnvValue(env[each] ?? "") !== "")) continue;
+    const problem = name.startsWith("\ufeff") ? "begins with a byte order mark" : "is unknown";
+    const advice = `rename it to ${meant.join(" or ")}, or unset it`;
+    throw new CommandError(`the variable ${name} ${problem}: ${advice}`, EXIT.usage);
+  }
+}
+
 /** A warning for each `QUORATE_*` variable that no command of the program reads. */
 export function variableWarnings(program: Command, env: Readonly<Environment>): string[] {
-  const known = new Set([...NORMALIZED, ...variablesOf(program)]);
+  const known = knownVariables(program);
+  return unknownVariables(known, env)
+    .filter((name) => /^\ufeff?QUORATE_/i.test(name))
+    .map((name) => {
+      return `the variable ${name} is unknown and ignored: did you mean ${nearestName(name, known)}?`;
+    });
+}
+
+function knownVariables(program: Command): ReadonlySet<string> {
+  return new Set([...NORMALIZED, ...variablesOf(program)]);
+}
+
+function unknownVariables(known: ReadonlySet<string>, env: Readonly<Environment>): string[] {
   return Object.entries(env).flatMap(([name, value = ""]) => {
     const isService =
       KUBERNETES_VARIABLES.test(name) || (name.endsWith("_PORT") && value.includes("://"));
-    const isExpected = known.has(name) || CHILD_PROCESS_VARIABLES.test(name) || isService;
-    if (isExpected || !/^\ufeff?QUORATE_/i.test(name)) return [];
-    return `the variable ${name} is unknown and ignored: did you mean ${nearestName(name, known)}?`;
+    return known.has(name) || CHILD_PROCESS_VARIABLES.test(name) || isService ? [] : name;
   });
 }
 

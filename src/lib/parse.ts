@@ -69,6 +69,14 @@ export function isTypoOf(word: string, name: string): boolean {
   return editDistance(word, name) <= Math.max(1, word.length / 4);
 }
 
+/** Whether one edit, or one swap of neighboring letters, turns `word` into `name`. Ignores case. */
+export function isOneSlipFrom(word: string, name: string): boolean {
+  if (editDistance(word, name) <= 1) return true;
+  const [a, b] = [word.toLowerCase(), name.toLowerCase()];
+  const at = a.split("").findIndex((letter, index) => letter !== b[index]);
+  return a.slice(0, at) + a.charAt(at + 1) + a.charAt(at) + a.slice(at + 2) === b;
+}
+
 /** The Levenshtein distance, ignoring case. */
 function editDistance(from: string, to: string): number {
   const [a, b] = [from.toLowerCase(), to.toLowerCase()];

@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { call } from "../support/client.ts";
@@ -109,7 +109,7 @@ test("an empty import gets a warning", async () => {
 });
 
 test("a comma in a prefix and a misspelled variable each get a warning", async () => {
-  const env = { QUORATE_ENDPOINTS: `${fixture.endpoints},`, QUORATE_TOKNE: "x" };
+  const env = { QUORATE_ENDPOINTS: `${fixture.endpoints},`, QUORATE_TOKEN_2: "x" };
   const { stdout, stderr } = await asRoot(["role", "set", "r", "--read", "a/,b/"], { env });
   expect(stdout).toContain('"prefix":"a/,b/"');
   expect(stderr).toMatch(/did you mean QUORATE_TOKEN\?\n.*for several, repeat --read\n$/);
@@ -120,12 +120,20 @@ test("a node reads a settings file with a BOM, and logs a misspelled variable", 
   writeFileSync(file, `\ufeff${JSON.stringify({ "data-dir": `${file}.data` })}\r\n`);
   // The ports are in use, so the node exits before it serves.
   const env = {
-    QUORATE_CLIENT_CERT_AUHT: "true",
+    QUORATE_CLIENT_CERTS_AUHT: "true",
     QUORATE_CLIENT_LISTEN: new URL(fixture.endpoints).host,
     QUORATE_PEER_LISTEN: new URL(fixture.cluster.member("n1").peerUrl).host,
   };
   const { stdout } = await new CliProcess(["serve", "--config", file], { env }).ended;
   expect(stdout).toContain("did you mean QUORATE_CLIENT_CERT_AUTH?");
+});
+
+test.each(["serve", "etcd"])("%s refuses a variable that is almost a known one", async (name) => {
+  const folder = join(temporaryFolder(), "data");
+  const env = { QUORATE_ROOT_PASWORD: "secret" };
+  const { code, stderr } = await fixture.start([name, "--data-dir", folder], { env }).ended;
+  expect([code, stderr]).toEqual([2, expect.stringContaining("to QUORATE_ROOT_PASSWORD")]);
+  expect(existsSync(folder)).toBe(false);
 });
 
 test("control characters in an error message are escaped", async () => {

@@ -1,8 +1,12 @@
-/** Warnings about unknown `QUORATE_*` variables, and normalization of the client's variables. */
+/** Checks of unknown `QUORATE_*` variables, and normalization of the client's variables. */
+import { globSync, readFileSync, statSync } from "node:fs";
+import { join } from "node:path";
 import { Command } from "commander";
 import { expect, test } from "vitest";
 import { normalizeVariables, variableWarnings } from "../../src/cli/variables.ts";
 import { addServeCommand } from "../../src/cli/commands/serve.ts";
+import { createProgram } from "../../src/cli/program.ts";
+import { inProcess } from "./in-process.ts";
 
 const program = new Command();
 addServeCommand(program);
@@ -29,4 +33,44 @@ test("empty variables are unset, and line endings are trimmed except in QUORATE_
   const env = { QUORATE_ENDPOINTS: "", QUORATE_TOKEN: "t\r\n", QUORATE_VALUE: "v\n" };
   normalizeVariables(env);
   expect(env).toEqual({ QUORATE_TOKEN: "t", QUORATE_VALUE: "v\n" });
+});
+
+/** A command that needs no node. */
+const runWith = (env: Record<string, string>) => inProcess(["completion", "bash"], { env });
+
+test.each([
+  ["QUORATE_ROOT_PASWORD", "QUORATE_ROOT_PASSWORD"],
+  ["QUORATE_ROOT_PASSWORDS", "QUORATE_ROOT_PASSWORD"],
+  ["QUORATE_ROOT-PASSWORD", "QUORATE_ROOT_PASSWORD"],
+  ["QUORATE_ROOT_PASSWROD", "QUORATE_ROOT_PASSWORD"],
+  ["QUOARTE_ROOT_PASSWORD", "QUORATE_ROOT_PASSWORD"],
+  ["\ufeffQUORATE_ROOT_PASSWORD", "QUORATE_ROOT_PASSWORD"],
+  ["quorate_root_password", "QUORATE_ROOT_PASSWORD"],
+  ["QUORATE_ENDPOINT", "QUORATE_ENDPOINTS"],
+  ["QUORATE_TOKNE", "QUORATE_TOKEN"],
+])("%s is a usage error, unless %s is set too", async (name, meant) => {
+  const refusal = { code: 2, stdout: "", stderr: expect.stringContaining(`rename it to ${meant}`) };
+  expect(await runWith({ [name]: "x" })).toEqual(refusal);
+  expect(await runWith({ [name]: "x", [meant]: "" })).toEqual(refusal);
+  expect((await runWith({ [name]: "x", [meant]: "x" })).code).toBe(0);
+});
+
+test.each(["QUORATE_ROOT_PASWRD", "QUORATE_TNKEO", "QUORATE_VERSION", "QUORATE_KEYS"])(
+  "%s only causes a warning",
+  async (name) => {
+    const warning = expect.stringContaining(`${name} is unknown and ignored`);
+    expect(await runWith({ [name]: "x" })).toMatchObject({ code: 0, stderr: warning });
+  },
+);
+
+test("the deployment files and the examples set only known variables", () => {
+  const root = join(import.meta.dirname, "../..");
+  const patterns = ["{deploy,examples}/**", "docker-compose*.yml", "Dockerfile"];
+  const names = globSync(patterns, { cwd: root, exclude: ["**/node_modules"] })
+    .map((file) => join(root, file))
+    .filter((path) => statSync(path).isFile())
+    .flatMap((path) => readFileSync(path, "utf8").match(/\bQUORATE_[A-Z_]+/g) ?? []);
+  expect(names).toContain("QUORATE_ROOT_PASSWORD");
+  const env = Object.fromEntries(names.map((name) => [name, "x"]));
+  expect(variableWarnings(createProgram(), env)).toEqual([]);
 });
