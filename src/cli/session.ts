@@ -3,7 +3,7 @@ import type { Command, Option } from "commander";
 import type { Caller, CallerOptions } from "../client/caller.ts";
 import { QuorateError } from "../client/error.ts";
 import type { QuorateClient } from "../client/index.ts";
-import { withScheme } from "../client/endpoint.ts";
+import { completeEndpoint, hasSecret } from "../client/endpoint.ts";
 import { CommandError, EXIT, EXIT_CODES } from "./exit.ts";
 import { checkArguments, Passwords } from "./input.ts";
 import { adviseUpgrade } from "./older-node.ts";
@@ -21,6 +21,8 @@ export interface CommonOptions extends TlsFlags, CredentialFlags, OutputFlags {
   readonly timeout: number;
   /** Set by the command: standard input carries its data, so it cannot carry a password. */
   readonly hasDataOnStdin?: boolean;
+  /** Set by the command: its requests carry a password other than that of `--user`. */
+  readonly sendsPassword?: boolean;
   /** Set by the command: the user has not chosen `timeout`, so large transactions may exceed it. */
   readonly mayExtendTimeout?: boolean;
 }
@@ -132,8 +134,10 @@ export async function withSession(
   const tls = readTlsFiles(flags);
   // As in etcdctl, certificate flags make https the default scheme.
   const scheme = flags.cacert || flags.cert ? "https" : "http";
-  const endpoints = flags.endpoints.map((endpoint) => withScheme(endpoint, scheme));
-  const access = { endpoints, timeoutMs, ...tls, ...(await resolveCredentials(flags, passwords)) };
+  const identity = await resolveCredentials(flags, passwords);
+  const sendsSecret = hasSecret(identity) || flags.sendsPassword === true;
+  const endpoints = flags.endpoints.map((each) => completeEndpoint(each, { scheme, sendsSecret }));
+  const access = { endpoints, timeoutMs, ...tls, ...identity };
   const client = new QuorateClient(access);
   const caller = new Caller(access);
   const environment = {

@@ -33,6 +33,31 @@ export function withScheme(text: string, scheme: string, defaultPort = CLIENT_PO
   });
 }
 
+export interface EndpointDefaults {
+  readonly scheme: string;
+  /** Whether requests carry a password or a token. */
+  readonly sendsSecret: boolean;
+  readonly port?: number;
+}
+
+/** Like `withScheme`, but a secret leaves this machine in plain text only after `http://`. */
+export function completeEndpoint(
+  text: string,
+  { scheme, sendsSecret, port }: EndpointDefaults,
+): string {
+  const host = URL.parse(withScheme(text, scheme))?.hostname.replace(/^\[|]$/g, "") ?? "";
+  return withScheme(text, sendsSecret && !isLoopback(host) ? "https" : scheme, port);
+}
+
+/** Whether only this machine can connect to the host. */
+export function isLoopback(host: string): boolean {
+  return host === "localhost" || host === "::1" || /^127\.\d+\.\d+\.\d+$/.test(host);
+}
+
+export function hasSecret({ token, password }: Identity): boolean {
+  return Boolean(token || password);
+}
+
 export function validateIdentity({ token, user, password }: Credentials): Identity {
   return {
     token: optional(validateString, "token", token ?? undefined),
@@ -52,7 +77,7 @@ export function parseEndpoints(
   { scheme, identity }: { readonly scheme: string; readonly identity: Identity },
 ): Endpoint[] {
   const parsed = validateList("endpoints", endpoints, validateKey).map((url) =>
-    parseEndpoint(withScheme(url, scheme), identity),
+    parseEndpoint(completeEndpoint(url, { scheme, sendsSecret: hasSecret(identity) }), identity),
   );
   if (parsed.length === 0) throw new TypeError("at least one endpoint is required");
   if (identity.password && parsed.every((each) => each.headers["authorization"] === undefined)) {

@@ -1,11 +1,19 @@
 /** `quorate auth …`: enables and disables authentication. */
 import type { Command } from "commander";
-import { addSubcommand, sessionAction, type Session } from "../session.ts";
+import {
+  addSubcommand,
+  type CommonOptions,
+  sessionAction,
+  type Session,
+  withSession,
+} from "../session.ts";
 
 export function addAuthCommands(program: Command): void {
   const auth = program.command("auth").description("Enable, disable and check authentication.");
   const about = "Require a user for every request. Creates root, and prompts for its password.";
-  addSubcommand(auth, "enable", [about, "enable"]).action(sessionAction("write", enable));
+  addSubcommand(auth, "enable", [about, "enable"]).action((flags: CommonOptions) =>
+    withSession({ ...flags, sendsPassword: true }, "write", enable),
+  );
   const allows = "Allow all requests without a user.";
   addSubcommand(auth, "disable", [allows, "disable"]).action(sessionAction("write", disable));
   const shows = "Show whether authentication is enabled, and the current user.";

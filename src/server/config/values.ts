@@ -210,10 +210,7 @@ export function asAddress(where: Address | SocketFile): Address {
   return "path" in where ? { host: "localhost", port: 0 } : where;
 }
 
-/** Whether only this machine can connect to the host. */
-export function isLoopback(host: string): boolean {
-  return host === "localhost" || host === "::1" || /^127\.\d+\.\d+\.\d+$/.test(host);
-}
+export { isLoopback } from "../../client/endpoint.ts";
 
 /** Reads URLs without a path. */
 export function peerUrls() {
