@@ -2,14 +2,22 @@
 import { type Command, InvalidArgumentError } from "commander";
 import type { Quota } from "../../client/index.ts";
 import { parseSize } from "../../lib/parse.ts";
+import { type AllKeysFlag, allKeysOption, prefixArgument, selectedPrefix } from "../all-keys.ts";
 import { integerParser } from "../argument-parsers.ts";
 import { displayPrefix, prefixBytes, prefixToJson } from "./du.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import type { ListItem } from "../output.ts";
-import { addSubcommand, sessionAction, type Session, warnIfEmpty } from "../session.ts";
+import {
+  addSubcommand,
+  type CommonOptions,
+  sessionAction,
+  type Session,
+  warnIfEmpty,
+  withSession,
+} from "../session.ts";
 import { pluralize, formatSize } from "../units.ts";
 
-interface SetFlags {
+interface SetFlags extends CommonOptions, AllKeysFlag {
   readonly bytes?: number;
   readonly keys?: number;
   readonly eachChild?: true;
@@ -17,32 +25,51 @@ interface SetFlags {
 
 export function addQuotaCommands(program: Command): void {
   const group = program.command("quota").description("Limit the keys and bytes under a prefix.");
-  addSubcommand(group, "set <prefix>", [
+  addSubcommand(group, "set", [
     "Refuse writes that would grow a prefix beyond a limit.",
     "set /registry/ --each-child --bytes 500MiB",
   ])
+    .addArgument(prefixArgument())
+    .addOption(allKeysOption())
     .option("--bytes <size>", "the limit on live bytes, as quorate du counts them", readSize)
     .option("--keys <n>", "the limit on the number of keys", integerParser(0))
     .option("--each-child", "limit each child of the prefix instead of their total")
     .hook("preAction", (command) => requireLimit(command.opts()))
-    .action(sessionAction("write", set));
+    .action(prefixAction(set));
   addSubcommand(group, "list", ["List the quotas and their use.", "list"]).action(
     sessionAction("read", async ({ client, output }) => {
       output.lines((await client.quotas.list()).map(toListItem));
       warnIfEmpty(output, "there are no quotas");
     }),
   );
-  addSubcommand(group, "delete <prefix>", ["Delete the quotas of a prefix.", "delete /registry/"])
+  addSubcommand(group, "delete", ["Delete the quotas of a prefix.", "delete /registry/"])
+    .addArgument(prefixArgument())
+    .addOption(allKeysOption())
     .option("--each-child", "delete only the quota on each child")
     .action(
-      sessionAction("write", async ({ client, output }, prefix: string, flags: SetFlags) => {
+      prefixAction(async ({ client, output }, prefix, flags) => {
         const deleted = await client.quotas.delete(prefix, { eachChild: flags.eachChild });
         if (deleted === 0) {
           throw new CommandError("this prefix has no such quota: see quorate quota list", EXIT.no);
         }
-        output.print(`deleted ${pluralize(deleted, "quota")} of ${prefix}`, { prefix, deleted });
+        output.print(`deleted ${pluralize(deleted, "quota")} of ${nameOf(prefix)}`, {
+          prefix,
+          deleted,
+        });
       }),
     );
+}
+
+/** Checks the selection of keys before the session asks for a password. */
+function prefixAction(work: (session: Session, prefix: string, flags: SetFlags) => Promise<void>) {
+  return (given: string | undefined, flags: SetFlags): Promise<void> => {
+    const prefix = selectedPrefix(given, flags);
+    return withSession(flags, "write", (session) => work(session, prefix, flags));
+  };
+}
+
+function nameOf(prefix: string): string {
+  return prefix === "" ? "the store" : prefix;
 }
 
 function readSize(text: string): number {
@@ -70,7 +97,7 @@ async function set(
     ...(bytes === undefined ? [] : [pluralize(bytes, "byte")]),
     ...(keys === undefined ? [] : [pluralize(keys, "key")]),
   ];
-  const scope = `${eachChild ? "each child of " : ""}${prefix === "" ? "the store" : prefix}`;
+  const scope = `${eachChild ? "each child of " : ""}${nameOf(prefix)}`;
   output.print(`limited ${scope} to ${limits.join(" and ")}`, {
     prefix,
     each_child: eachChild,

@@ -1,6 +1,13 @@
 /** `quorate user …` and `quorate role …`: manage users, roles and permissions. */
 import { Argument, type Command, InvalidArgumentError, Option } from "commander";
 import type { Permission, PermissionRange, Role, User } from "../../client/index.ts";
+import {
+  type AllKeysFlag,
+  allKeysOption,
+  prefixArgument,
+  readPrefix,
+  selectedPrefix,
+} from "../all-keys.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { onlyOnce, readName } from "../argument-parsers.ts";
 import { describeRights } from "../permission-text.ts";
@@ -22,13 +29,19 @@ interface RoleFlags extends CommonOptions {
   readonly read?: readonly string[];
   readonly write?: readonly string[];
   readonly readWrite?: readonly string[];
+  readonly allKeys?: readonly Right[];
   readonly operator?: true;
 }
 
-interface RangeFlags extends CommonOptions {
+interface RangeFlags extends CommonOptions, AllKeysFlag {
   readonly exact?: true;
   readonly end?: string;
+  readonly toLastKey?: true;
 }
+
+type Right = Permission["right"];
+
+const RIGHTS: readonly Right[] = ["read", "write", "readwrite"];
 
 export function addUserCommands(program: Command): void {
   addUsers(program.command("user").description("Manage users and their roles."));
@@ -39,18 +52,13 @@ function addUsers(users: Command): void {
   addSubcommand(users, "set <name>", ["Create or update a user.", "set ann --password --role app"])
     .option("--password", "prompt for a new password")
     .option("--role <name>", "replace the user's roles; may be repeated", collectNames)
-    .action(
-      sessionAction(
-        "write",
-        async (session, name: string, { password, role: roles }: UserFlags) => {
-          const { client, passwords, warn } = session;
-          commaWarnings("--role", roles).forEach(warn);
-          const given = password
-            ? await passwords.readNew(`a new password for ${name}`)
-            : undefined;
-          printUser(session, await client.users.put(readName(name), { password: given, roles }));
-        },
-      ),
+    .action((name: string, { password, role: roles, ...flags }: UserFlags) =>
+      withSession({ ...flags, sendsPassword: password === true }, "write", async (session) => {
+        const { client, passwords, warn } = session;
+        commaWarnings("--role", roles).forEach(warn);
+        const given = password ? await passwords.readNew(`a new password for ${name}`) : undefined;
+        printUser(session, await client.users.put(readName(name), { password: given, roles }));
+      }),
     );
   addSubcommand(users, "get <name>", ["Show a user.", "get ann"]).action(
     sessionAction("read", async (session, name: string) => {
@@ -108,13 +116,14 @@ function addRoleSet(roles: Command): void {
   const keys = "keys with this prefix; may be repeated";
   const about = "Create a role, or replace all its permissions.";
   addSubcommand(roles, "set <name>", [about, "set app --read-write app/"])
-    .option("--read <prefix>", `allow reading ${keys}`, collectRepeated)
-    .option("--write <prefix>", `allow writing ${keys}`, collectRepeated)
-    .option("--read-write <prefix>", `allow reading and writing ${keys}`, collectRepeated)
+    .option("--read <prefix>", `allow reading ${keys}`, collectPrefixes)
+    .option("--write <prefix>", `allow writing ${keys}`, collectPrefixes)
+    .option("--read-write <prefix>", `allow reading and writing ${keys}`, collectPrefixes)
+    .option("--all-keys <right>", "allow read, write or readwrite on all keys", collectRights)
     .option("--operator", "allow changing members and leadership, compacting, and snapshots")
-    .action((name: string, { read, write, readWrite, operator, ...flags }: RoleFlags) => {
-      if (!read && !write && !readWrite && !operator) {
-        const text = "specify --read, --write, --read-write or --operator";
+    .action((name: string, { read, write, readWrite, allKeys, operator, ...flags }: RoleFlags) => {
+      if (!read && !write && !readWrite && !allKeys && !operator) {
+        const text = "specify --read, --write, --read-write, --all-keys or --operator";
         throw new CommandError(text, EXIT.usage);
       }
       return withSession(flags, "write", async (session) => {
@@ -125,6 +134,7 @@ function addRoleSet(roles: Command): void {
         const permissions = Object.entries(given).flatMap(([right, prefixes = []]) => {
           return prefixes.map((prefix) => ({ right, prefix }) as Permission);
         });
+        permissions.unshift(...(allKeys ?? []).map((right) => ({ right, prefix: "" })));
         const wanted = { name: readName(name), permissions, operator: operator === true };
         printRole(session, await session.client.users.putRole(wanted));
       });
@@ -134,10 +144,8 @@ function addRoleSet(roles: Command): void {
 function addPermissionChanges(roles: Command): void {
   const grants = "Add one permission to a role. It replaces an existing one for the same keys.";
   const grant = addSubcommand(roles, "grant <name>", [grants, "grant app read shared/"]);
-  grant.addArgument(
-    new Argument("<right>", "what to allow").choices(["read", "write", "readwrite"]),
-  );
-  withRange(grant).action((...given: [string, Permission["right"], string, RangeFlags]) => {
+  grant.addArgument(new Argument("<right>", "what to allow").choices(RIGHTS));
+  withRange(grant).action((...given: [string, Right, string | undefined, RangeFlags]) => {
     const [name, right, prefix, flags] = given;
     const permission = { right, ...rangeOf(prefix, flags) };
     return withSession(flags, "write", async (session) => {
@@ -146,7 +154,7 @@ function addPermissionChanges(roles: Command): void {
   });
   const revokes = "Remove one permission from a role.";
   withRange(addSubcommand(roles, "revoke <name>", [revokes, "revoke app shared/"])).action(
-    (name: string, prefix: string, flags: RangeFlags) => {
+    (name: string, prefix: string | undefined, flags: RangeFlags) => {
       const range = rangeOf(prefix, flags);
       return withSession(flags, "write", async (session) => {
         printRole(session, await session.client.users.revokePermission(readName(name), range));
@@ -156,20 +164,29 @@ function addPermissionChanges(roles: Command): void {
 }
 
 function withRange(command: Command): Command {
+  const end = new Option(
+    "--end <key>",
+    "select the range from the prefix, or from the first key with --all-keys, to before this key",
+  );
+  const toLastKey = new Option("--to-last-key", "select the range from the prefix to the last key");
   return command
-    .argument("<prefix>", "the key prefix; '' selects all keys")
+    .addArgument(prefixArgument())
+    .addOption(allKeysOption().conflicts(["exact", "toLastKey"]))
     .addOption(new Option("--exact", "select this one key, not a prefix").conflicts("end"))
-    .option(
-      "--end <key>",
-      "select the range from <prefix> up to, but not including, this key",
-      onlyOnce(String),
-    );
+    .addOption(end.argParser(onlyOnce(readEnd)))
+    .addOption(toLastKey.conflicts(["exact", "end"]));
 }
 
-function rangeOf(prefix: string, { exact, end }: RangeFlags): PermissionRange {
-  if (exact) return { key: readName(prefix) };
-  if (end === undefined) return { prefix };
-  return { start: prefix, end: end === "" ? undefined : end };
+function readEnd(text: string): string {
+  if (text !== "") return text;
+  throw new InvalidArgumentError("It must not be empty. For an open range, use --to-last-key.");
+}
+
+function rangeOf(given: string | undefined, flags: RangeFlags): PermissionRange {
+  const { exact, end, toLastKey } = flags;
+  const prefix = selectedPrefix(given, flags);
+  if (exact) return { key: prefix };
+  return end !== undefined || toLastKey ? { start: prefix, end } : { prefix };
 }
 
 function addDelete(
@@ -194,6 +211,16 @@ function throwNotFound(kind: "user" | "role", name: string): never {
 function collectRepeated(text: string, before: readonly string[] = []): readonly string[] {
   if (before.length >= 1_000) throw new InvalidArgumentError("At most 1,000 are allowed.");
   return [...before, text];
+}
+
+function collectPrefixes(text: string, before?: readonly string[]): readonly string[] {
+  return collectRepeated(readPrefix(text), before);
+}
+
+function collectRights(text: string, before: readonly Right[] = []): readonly Right[] {
+  const right = RIGHTS.find((each) => each === text);
+  if (right === undefined) throw new InvalidArgumentError("Use read, write or readwrite.");
+  return [...before, right];
 }
 
 function collectNames(text: string, before?: readonly string[]): readonly string[] {
