@@ -136,7 +136,7 @@ test("imports a Consul export, and rejects other JSON", async () => {
 	}
 ]`;
   expect(await importOf("consul", exported)).toEqual({
-    code: 0,
+    code: 6,
     stdout: '{"imported":2,"left_out":0}\n',
     stderr: 'quorate: entry 2: consul/a is imported without its "flags"\n',
   });

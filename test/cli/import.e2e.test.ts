@@ -187,7 +187,7 @@ test("falls back to copying without revisions if a proxy lacks HTTP/2", async ()
   running.signal("SIGINT");
   const { code, stdout, stderr } = await running.ended;
   expect({ code, stderr }).toEqual({
-    code: 0,
+    code: 6,
     stderr: expect.stringContaining("without revisions"),
   });
   expect(stdout).toContain('{"compared":2,"differing":0}');

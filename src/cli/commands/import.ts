@@ -56,7 +56,7 @@ The whole file is checked first: if it is damaged, nothing is written. An entry 
 imported is reported on standard error and skipped. After an interruption, run the command again.
 
 Exit codes: 0 success; 2 usage error; 3 the file cannot be read, or the cluster rejected a write;
-4 as 3, but the last keys may have been written; 6 finished, but some entries were skipped.`;
+4 as 3, but the last keys may have been written; 6 finished, but entries or fields were left out.`;
 
 export function addImportCommand(program: Command): void {
   const group = program.command("import").description("Import keys from files or from etcd.");

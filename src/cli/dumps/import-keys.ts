@@ -41,24 +41,25 @@ export async function importKeys(
   } finally {
     work.end();
   }
-  const { imported, skipped } = work;
+  const { imported, skipped, incomplete } = work;
   // A failed export leaves an empty file.
   if (imported + skipped === 0) session.warn("there are no keys to import");
   const others = skipped === 0 ? "" : `; ${skipped} skipped`;
   session.output.print(`${imported} keys imported${others}`, { imported, left_out: skipped });
-  return skipped === 0 ? EXIT.done : EXIT.partly;
+  return skipped + incomplete === 0 ? EXIT.done : EXIT.partly;
 }
 
 class Import {
   imported = 0;
   skipped = 0;
+  /** The number of keys that are imported without some of their attributes. */
+  incomplete = 0;
   readonly #session: ImportSession;
   readonly #signal: AbortSignal;
   readonly #progress: Progress;
   /** Keyed by the base64 key, because a transaction may write each key only once. */
   readonly #batch = new Map<string, DumpKey>();
   #bytes = 0;
-  #warnings = 0;
 
   constructor(session: ImportSession, signal: AbortSignal) {
     this.#session = session;
@@ -68,7 +69,7 @@ class Import {
 
   async add(found: DumpEntry): Promise<void> {
     if ("skipped" in found) return this.#skip(found.skipped);
-    if (found.warning !== undefined) this.#warn(found.warning, ++this.#warnings);
+    if (found.warning !== undefined) this.#warn(found.warning, ++this.incomplete);
     const size = found.key.length + found.value.length;
     const name = base64(found.key);
     const isFull = this.#bytes + size > BYTES_PER_TXN || this.#batch.size === KEYS_PER_TXN;

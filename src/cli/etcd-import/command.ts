@@ -1,11 +1,10 @@
 /** `quorate import etcd`: copies the data of a running etcd cluster. */
-import { type Command, Option } from "commander";
-import { parseEndpoint, withScheme } from "../../client/endpoint.ts";
+import { type Command, InvalidArgumentError, Option } from "commander";
+import { completeEndpoint, parseEndpoint } from "../../client/endpoint.ts";
 import type { TlsOptions } from "../../client/tls-options.ts";
-import { EXIT_CODES } from "../exit.ts";
 import { resolveUserAndPassword } from "../credentials.ts";
 import { onlyOnce, readEndpoints } from "../argument-parsers.ts";
-import { type CommonOptions, sessionAction, type Session, withCommonOptions } from "../session.ts";
+import { type CommonOptions, type Session, withCommonOptions, withSession } from "../session.ts";
 import { readTlsFiles } from "../tls-flags.ts";
 
 interface ImportFlags extends CommonOptions {
@@ -28,14 +27,17 @@ Leases do not expire here while the import runs; afterwards their owners must re
 The cluster refuses other writes meanwhile, unless it has keys outside --prefix.
 A failed import can leave a partial copy, even with exit code 3.
 With --follow, changes are copied until Ctrl-C. Both sides are compared at the end. The command can
-be run again: it then copies what has changed, and deletes what etcd has deleted.
-If a snapshot cannot be imported (no role root, no HTTP/2), only keys and leases are copied, with a
-warning. With --delete-extra or a --from-* option, the command fails instead.
+be run again: it then copies what has changed, and deletes what etcd has deleted. If etcd has
+compacted those deletes, that needs --delete-extra.
+If a snapshot cannot be imported (no role root, no HTTP/2), only keys and leases are copied, and the
+exit code is 6. With --delete-extra or a --from-* option, the command fails instead.
 
 Examples:
   quorate import etcd --from http://old:2379 --prefix /registry/ --follow
   quorate import etcd --from https://old:2379 --from-cacert etcd-ca.crt --from-user root
-${EXIT_CODES}`;
+
+Exit codes: 0 success; 2 usage error; 3 failed; 4 outcome unknown; 6 finished, but something was
+left out, such as users.`;
 
 export function addEtcdImport(group: Command): void {
   const user = new Option(
@@ -54,19 +56,32 @@ export function addEtcdImport(group: Command): void {
     .option("--from-cacert <file>", "CA certificate to verify etcd with (default: --cacert)")
     .option("--from-cert <file>", "client certificate for etcd (default: --cert)")
     .option("--from-key <file>", "the private key of --from-cert")
-    .option("--prefix <text>", "only keys with this prefix", onlyOnce(String))
+    .option("--prefix <text>", "only keys with this prefix", onlyOnce(readPrefix))
     .option("--follow", "keep copying changes until Ctrl-C")
-    .option("--delete-extra", "delete keys of this cluster that etcd never had");
-  withCommonOptions(command).addHelpText("after", NOTES).action(sessionAction("write", run));
+    .option("--delete-extra", "delete keys of this cluster that etcd does not have");
+  withCommonOptions(command)
+    .addHelpText("after", NOTES)
+    .action((flags: ImportFlags) => {
+      // The import also signs in to the target as etcd's user.
+      const sendsPassword = Boolean(flags.fromUser);
+      return withSession({ ...flags, sendsPassword }, "write", (session) => run(session, flags));
+    });
 }
 
-async function run(session: Session, flags: ImportFlags): Promise<void> {
+/** An unset variable of a script must not extend `--delete-extra` to all keys. */
+function readPrefix(text: string): string {
+  if (text !== "") return text;
+  throw new InvalidArgumentError("It must not be empty. To import all keys, omit --prefix.");
+}
+
+async function run(session: Session, flags: ImportFlags): Promise<number> {
   // Imported here, as the other commands start faster without it.
   const { importEtcd } = await import("./importer.ts");
   const scheme = flags.fromCacert || flags.fromCert ? "https" : "http";
+  const defaults = { scheme, sendsSecret: Boolean(flags.fromUser), port: ETCD_PORT };
   const exact = [flags.fromUser, flags.fromCacert, flags.fromCert, flags.deleteExtra];
-  await importEtcd(session, {
-    endpoints: flags.from.map((url) => parseEndpoint(withScheme(url, scheme, ETCD_PORT))),
+  return await importEtcd(session, {
+    endpoints: flags.from.map((url) => parseEndpoint(completeEndpoint(url, defaults))),
     tls: sourceTls(flags, session.access),
     account: flags.fromUser
       ? await resolveUserAndPassword(flags.fromUser, session.passwords)

@@ -48,17 +48,19 @@ const RETRY_TIMEOUT_MS = 60_000;
 const ATTEMPTS_MAX = 5;
 const NEVER_ABORTED = new AbortController().signal;
 
-/** Rejects with CommandError, QuorateError or Interrupted. */
-export async function importEtcd(session: Session, options: EtcdImportOptions): Promise<void> {
+/** Resolves to the exit code. Rejects with CommandError, QuorateError or Interrupted. */
+export async function importEtcd(session: Session, options: EtcdImportOptions): Promise<number> {
   const importer = new EtcdImporter(session, options);
   try {
     await interruptible((signal) => importer.start(signal));
     await importer.finish();
+    return importer.isPartial ? EXIT.partly : EXIT.done;
   } catch (error) {
     if (error instanceof AccessError && options.allowsPlainCopy && !importer.hasWritten) {
       if (!(await canCopyViaGateway(session, options))) throw error;
       session.warn(`copying keys and leases only, without revisions and users: ${error.message}`);
-      return await interruptible((signal) => copyViaGateway(session, options, signal));
+      await interruptible((signal) => copyViaGateway(session, options, signal));
+      return EXIT.partly;
     }
     if (!(error instanceof UnsupportedError || error instanceof MalformedError)) throw error;
     const what = error instanceof MalformedError ? "its snapshot is damaged: " : "";
@@ -88,6 +90,7 @@ class EtcdImporter {
   #timer: NodeJS.Timeout | undefined;
   #renewing: Promise<unknown> | null = null;
   #isUpdating = false;
+  #isPartial = false;
 
   constructor({ access, output, warn }: Session, options: EtcdImportOptions) {
     this.#output = output;
@@ -108,6 +111,11 @@ class EtcdImporter {
   /** Whether the target may have been modified. Users are the first thing that is copied. */
   get hasWritten(): boolean {
     return this.#auth !== null;
+  }
+
+  /** Whether some data of etcd has been left out. */
+  get isPartial(): boolean {
+    return this.#isPartial;
   }
 
   /** Copies a snapshot. With --follow, then copies changes until the signal aborts. */
@@ -195,6 +203,11 @@ class EtcdImporter {
     }
   }
 
+  #reportLeftOut(text: string): void {
+    this.#isPartial = true;
+    this.#warn(text);
+  }
+
   #setRetryTimeout(ms: number): void {
     this.#source.retryTimeoutMs = ms;
     this.#target.retryTimeoutMs = ms;
@@ -227,7 +240,7 @@ class EtcdImporter {
         await this.#lock.acquire(prefix);
         if ((await this.#target.revision()) !== plan.revision) plan = await this.#plan(database);
       }
-      for (const warning of database.warnings) this.#warn(warning);
+      for (const warning of database.warnings) this.#reportLeftOut(warning);
       await this.#copyUsers(database.auth);
       for (const id of prefix === "" ? leases.keys() : keys.leased.keys()) {
         if (leases.has(id)) await this.#leases.hold(id, leases);
@@ -293,6 +306,7 @@ class EtcdImporter {
       replaces: prefix === "",
       importingUser: this.#importingUser,
       warn: this.#warn,
+      onLeftOut: (text: string) => this.#reportLeftOut(text),
     };
     const changed = await copyUsers(auth, this.#target, options);
     if (changed > 0) this.#warn(`users and roles copied: ${changed}`);

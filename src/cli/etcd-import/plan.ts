@@ -6,15 +6,10 @@ import type { Key } from "../../core/kv/mvcc/key.ts";
 import type { CreationMetadata } from "../../core/kv/mvcc/version.ts";
 import type { ImportTarget } from "./target.ts";
 
-interface ExistingKey {
-  readonly createRevision: number;
-  readonly fingerprint: string;
-}
-
 export interface ImportPlan {
   /** The revision of the cluster before the changes. */
   readonly revision: number;
-  /** Keys of the target that etcd does not have, and that do not come from an earlier import. */
+  /** Keys of the target that etcd does not have, and whose version is not in etcd's history. */
   readonly foreign: readonly Key[];
   /** The changes in the order to apply them, including deletions of the foreign keys. */
   changes(): Iterable<KeyRecord>;
@@ -31,31 +26,20 @@ export async function planImport(
 ): Promise<ImportPlan> {
   const { keys } = database;
   const revision = await target.revision();
-  const present = new Map<Key, ExistingKey>();
-  for await (const each of target.keys(prefix)) {
-    present.set(each.key, {
-      createRevision: each.createRevision,
-      fingerprint: fingerprintOf(each),
-    });
-  }
-  const isPresent = (record: KeyRecord) =>
-    present.get(record.key)?.fingerprint === fingerprintOf(record);
+  const present = new Map<Key, string>();
+  for await (const each of target.keys(prefix)) present.set(each.key, fingerprintOf(each));
+  const isPresent = (record: KeyRecord) => present.get(record.key) === fingerprintOf(record);
   const extra = [...present.keys()].filter((key) => {
     const last = keys.lastOf(key);
     return last === null || (!last.isLive && last.revision <= revision);
   });
-  const hasEqualKey = () => {
-    for (const record of keys.records())
-      if (record.value !== null && isPresent(record)) return true;
-    return false;
-  };
-  let foreign = extra.filter((key) => keys.lastOf(key) === null);
-  // Compaction removes all records of deleted keys from etcd. One matching key shows that the
-  // target is a copy of etcd, so its keys from before the compaction count as imported.
-  if (foreign.length > 0 && hasEqualKey()) {
-    foreign = foreign.filter(
-      (key) => (present.get(key)?.createRevision ?? 0) >= keys.compactRevision,
-    );
+  // Only etcd's history proves that a key is a copy. After a compaction, a key that etcd has
+  // deleted cannot be told from one of the target's own.
+  const foreign = new Set([...present.keys()].filter((key) => keys.lastOf(key)?.isLive !== true));
+  for (const record of foreign.size > 0 ? keys.records() : []) {
+    if (record.value !== null && foreign.has(record.key) && isPresent(record)) {
+      foreign.delete(record.key);
+    }
   }
   function* changes(): Generator<KeyRecord, void> {
     const withLease = (record: KeyRecord) => ({ ...record, lease: database.leaseOf(record) });
@@ -77,7 +61,7 @@ export async function planImport(
     }
     for (const record of keys.records(revision + 1)) yield withLease(record);
   }
-  return { revision, foreign, changes };
+  return { revision, foreign: [...foreign], changes };
 }
 
 /** Excludes the modification revision, because an earlier import may have had to raise it. */

@@ -10,13 +10,15 @@ export interface UsersOptions {
   /** The user that runs the import, if any. Its password and roles are never overwritten. */
   readonly importingUser: string | null;
   readonly warn: (text: string) => void;
+  /** Reports data of etcd that is not copied. */
+  readonly onLeftOut: (text: string) => void;
 }
 
 /** Returns the number of users and roles that were added or changed. Never deletes any. */
 export async function copyUsers(
   { users, roles }: AuthData,
   target: ImportTarget,
-  { replaces, importingUser, warn }: UsersOptions,
+  { replaces, importingUser, warn, onLeftOut }: UsersOptions,
 ): Promise<number> {
   if (users.length + roles.length === 0) return 0;
   let changed = 0;
@@ -37,7 +39,7 @@ export async function copyUsers(
   if (!replaces) return changed;
   const theirs = new Set(users.map(({ name }) => byteStringToText(name)));
   if (importingUser !== null && theirs.has(importingUser)) {
-    warn(
+    onLeftOut(
       `user ${importingUser} runs this import, and keeps the password and roles of this cluster`,
     );
   }
