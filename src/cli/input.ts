@@ -60,10 +60,14 @@ export function requireTerminal({ hasDataOnStdin }: { readonly hasDataOnStdin: b
   throw new CommandError(text, EXIT.usage);
 }
 
-/** Prompts for confirmation. Only "y" and "yes" confirm; end of input counts as no. */
+/** Prompts for confirmation. Only "y" and "yes" confirm; end of input or an abort counts as no. */
 export async function isConfirmed(
   question: string,
-  streams: { readonly input: NodeJS.ReadableStream; readonly output: NodeJS.WritableStream },
+  streams: {
+    readonly input: NodeJS.ReadableStream;
+    readonly output: NodeJS.WritableStream;
+    readonly signal?: AbortSignal;
+  },
 ): Promise<boolean> {
   const lines = createInterface({ ...streams, terminal: false });
   const ended = new Promise<string>((resolve) => lines.once("close", () => resolve("")));

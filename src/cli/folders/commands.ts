@@ -25,7 +25,8 @@ deleted.`;
 
 const PUSH_NOTES = `
 Each file becomes a key: the prefix, and then its path. Only differences are written, in one
-transaction of up to 128 changes and nearly 6 MiB.
+transaction of up to 128 changes and nearly 6 MiB. A file that a .gitignore inside the folder names
+stops the push, unless --exclude leaves it out or --include-ignored is set.
 ${EXCLUSIONS}
 
 Examples:
@@ -38,11 +39,12 @@ changed; 4 outcome unknown; 6 a file or key was skipped, or --no-atomic stopped 
 const PULL_NOTES = `
 Each key becomes a file, and each changed file is replaced by a rename. The program runs when the
 folder holds one whole revision that it has not yet accepted. If it fails, the next pull repeats it.
+If the folder has no file in common with the prefix, --delete asks before it deletes a file.
 ${EXCLUSIONS}
 
 Examples:
   quorate pull app/ ./config --at '10 minutes ago'
-  quorate pull app/ /etc/app --delete --watch -- sh -c 'nginx -t && nginx -s reload'
+  quorate pull app/ /etc/app --delete --yes --watch -- sh -c 'nginx -t && nginx -s reload'
 
 Exit codes: that of a failed program (126 if it cannot be run; 127 if it does not exist); 0 success;
 1 the prefix has no keys; 2 usage error; 3 failed, nothing changed; 6 some keys were skipped, or it
@@ -61,6 +63,7 @@ function addPushCommand(program: Command): void {
     .addArgument(prefixArgument())
     .option("--delete", "also delete the keys that have no file")
     .addOption(excludeOption())
+    .option("--include-ignored", "also push the files that a .gitignore names")
     .option("--dry-run", "list every change, and write nothing")
     .addOption(diffOption("show each change of the preview as a unified diff"))
     .option("--yes", "skip the confirmation")
@@ -90,6 +93,7 @@ function addPullCommand(program: Command): void {
     .addArgument(folderArgument())
     .argument("[program...]", "the program to run after a change, after --")
     .option("--delete", "also delete the files that have no key")
+    .option("--yes", "delete without confirmation, even if no file in the folder has a key")
     .addOption(excludeOption())
     .option("--dry-run", "list every change, write nothing, and run no program")
     .option("--revision <n>", "read at this revision", integerParser(1))

@@ -42,6 +42,8 @@ export interface PullPlan {
   /** The staging folders of other pulls, which have probably been killed. */
   readonly leftovers: string[];
   readonly skipped: Map<string, SkipReason>;
+  /** Whether one of the compared keys already has a file, with any content. */
+  sharesFile: boolean;
 }
 
 export interface PlanOptions {
@@ -97,7 +99,13 @@ function treeOf(names: Iterable<string>): Changed {
 class Planner {
   readonly #options: PlanOptions;
   readonly #folder: Folder;
-  readonly #plan: PullPlan = { writes: [], removals: [], leftovers: [], skipped: new Map() };
+  readonly #plan: PullPlan = {
+    writes: [],
+    removals: [],
+    leftovers: [],
+    skipped: new Map(),
+    sharesFile: false,
+  };
   /** The name that was read last, for an error. */
   #current = "";
   #compared = 0;
@@ -149,7 +157,9 @@ class Planner {
       this.#compareFolder(`${name}/`, node, visit.changed?.get(segment) ?? null);
     } else if (isFolderNode(node) || !stats.isFile()) {
       this.#displace(visit, { segment, obstacle: segment }, node);
-    } else if (!this.#hasContent(name, stats, node.bytes)) {
+    } else {
+      this.#plan.sharesFile = true;
+      if (this.#hasContent(name, stats, node.bytes)) return;
       const entry = { name, bytes: node.bytes, replaces: stats, isListed: true };
       writes.push({ parent, entries: [entry], obstacles: [] });
     }

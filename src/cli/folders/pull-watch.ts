@@ -23,6 +23,7 @@ import {
   writeOptionsOf,
 } from "./pull.ts";
 import { removalsOf } from "./pull-apply.ts";
+import { NoConsentError, requireConsent } from "./pull-consent.ts";
 import { QuietWait } from "./pull-quiet.ts";
 import { printResult, printSkipped } from "./pull-report.ts";
 
@@ -59,6 +60,8 @@ class Watch {
   /** False until a round has written the folder, and after one has failed to. */
   #holdsRevision = false;
   #isEmpty = false;
+  /** Only the first plan shows whether the folder is the wrong one. */
+  #isFolderAccepted = false;
   /** The number of rounds in a row that have failed. */
   #failures = 0;
   /** Runs between a failed round and its retry. */
@@ -165,6 +168,8 @@ class Watch {
     const heldRevision = this.#holdsRevision;
     this.#holdsRevision = false;
     const planned = mirror.plan();
+    if (!this.#isFolderAccepted) await requireConsent(planned, job, this.#signal);
+    this.#isFolderAccepted = true;
     if (!this.#quiet.isOver && removalsOf(planned).length > 0) {
       this.#holdsRevision = heldRevision;
       this.#quiet.wait();
@@ -205,7 +210,7 @@ class Watch {
   }
 
   #onFailure(error: unknown): void {
-    if (!(error instanceof CommandError)) throw error;
+    if (!(error instanceof CommandError) || error instanceof NoConsentError) throw error;
     if (error.exitCode === EXIT.cannotRun || error.exitCode === EXIT.noProgram) throw error;
     this.#quiet.end();
     this.#retryLater(error.message);

@@ -14,6 +14,7 @@ import { Folder } from "./folder.ts";
 import { type Candidate, LockKeys } from "./lock-keys.ts";
 import { Mirror, type MirrorOptions, type WriteOptions } from "./mirror.ts";
 import { type SkipReason } from "./names.ts";
+import { type ConsentOptions, requireConsent } from "./pull-consent.ts";
 import { printPlan, printResult, printSkipped, type Reported } from "./pull-report.ts";
 import { Reload } from "./reload.ts";
 
@@ -24,6 +25,7 @@ export interface PullFlags {
   readonly revision?: number;
   readonly at?: Date;
   readonly watch?: boolean;
+  readonly yes?: boolean;
 }
 
 export interface PullArguments {
@@ -34,7 +36,7 @@ export interface PullArguments {
 }
 
 /** What a pull works with, with or without `--watch`. */
-export interface Pull extends MirrorOptions, Reported {
+export interface Pull extends MirrorOptions, ConsentOptions, Reported {
   readonly session: Session;
   readonly lockKeys: LockKeys;
   readonly reload: Reload;
@@ -53,6 +55,7 @@ export async function preparePull(
     prefix,
     output: session.output,
     deletes: flags.delete === true,
+    hasConsent: flags.yes === true,
     isExcluded: await exclusionsOf(flags.exclude, session.warn),
     lockKeys: new LockKeys(session.access, prefix),
     reload: new Reload(session, folder, given.words),
@@ -97,7 +100,9 @@ export async function pull(
     return isPartial(skipped) ? EXIT.partly : EXIT.done;
   }
   return await interruptible(async (signal) => {
-    const plan = await mirror.write(writeOptionsOf(job, signal));
+    const planned = mirror.plan();
+    await requireConsent(planned, job, signal);
+    const plan = await mirror.write(writeOptionsOf(job, signal), planned);
     const skipped = printSkipped(job, mirror);
     printResult(job, { plan, revision, skipped });
     signal.throwIfAborted();

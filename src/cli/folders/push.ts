@@ -37,12 +37,14 @@ import { formatSize, pluralize } from "../units.ts";
 import { exclusionsOf } from "./exclusions.ts";
 import { Folder } from "./folder.ts";
 import { isReserved, segmentsOf } from "./names.ts";
+import { refuseIgnoredFiles } from "./push-ignored.ts";
 import { type FolderContent, readFolder, type SourceOptions } from "./push-source.ts";
 import { transactionsOf } from "./push-transactions.ts";
 
 export interface PushFlags {
   readonly delete?: boolean;
   readonly exclude?: readonly string[];
+  readonly includeIgnored?: boolean;
   readonly dryRun?: boolean;
   readonly diff?: boolean;
   readonly yes?: boolean;
@@ -119,6 +121,7 @@ export async function push(
 async function compare(job: Push): Promise<Comparison> {
   const { session, flags, folder, prefix } = job;
   const content = readFolder(folder, job);
+  if (flags.includeIgnored !== true) await refuseIgnoredFiles(folder, content);
   if (content.files.size === 0) {
     const text = `${folder.display("")} has no files to push`;
     if (flags.delete) throw new CommandError(`${text}: nothing was deleted`, EXIT.failed);

@@ -91,7 +91,7 @@ test.runIf(hasExfat)("names that differ only in case are skipped and named", asy
   await setKeys(cli, "case/", { ...first, ...second, "SITE.LOCAL": "2", readme: "2" });
   const collisions = { app: "collision", "conf/b": "collision", "new/x": "collision" };
   for (let round = 0; round < 2; round++) {
-    const args = ["pull", "case/", folder, "--delete", "--exclude", "*.local"];
+    const args = ["pull", "case/", folder, "--delete", "--yes", "--exclude", "*.local"];
     const { code, stdout } = await cli.call(args);
     expect(skippedIn(stdout, "case/")).toEqual({ ...collisions, "SITE.LOCAL": "protected" });
     expect(filesOf(folder)).toEqual({ ...first, "site.local": "mine", readme: "2" });

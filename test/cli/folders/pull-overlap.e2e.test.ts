@@ -61,7 +61,13 @@ test.for([
   await setKeys(cli, `${title}/`, { a: "1", ...keys });
   const folder = writeFiles(temporaryFolder(), { "sub/deep/file": "old" });
   const outside = join(temporaryFolder(), "outside");
-  const finish = await pausedAfter(cli, changes, ["pull", `${title}/`, folder, "--delete"]);
+  const finish = await pausedAfter(cli, changes, [
+    "pull",
+    `${title}/`,
+    folder,
+    "--delete",
+    "--yes",
+  ]);
   renameSync(join(folder, "sub"), outside);
   symlinkSync(outside, join(folder, "sub"));
   const { code, stderr } = await finish();

@@ -42,7 +42,7 @@ describe.runIf(canDropPrivileges)("without privileges", () => {
     }
     const { status, stderr } = pull("disk/", folder, "--delete");
     expect([status, stderr]).toEqual([3, expect.stringContaining("private/: permission denied")]);
-    expect(pull("disk/", folder, "--delete", "--exclude", "private").status).toBe(0);
+    expect(pull("disk/", folder, "--delete", "--yes", "--exclude", "private").status).toBe(0);
     expect(filesOf(folder)).toEqual({ a: "1" });
     expect(readdirSync(folder).sort()).toEqual(["a", "disk", "lost+found", "private"]);
   });
@@ -77,7 +77,7 @@ describe.runIf(canDropPrivileges)("without privileges", () => {
     const folder = writeFiles(temporaryFolder(), { b: "1", "sticky/c": "1" });
     giveAway(join(folder, "sticky"), 0o1777);
     giveAway(join(folder, "sticky/c"), 0o644);
-    const { status, stderr } = pull("half/", folder, "--delete");
+    const { status, stderr } = pull("half/", folder, "--delete", "--yes");
     expect([status, stderr.match(/deleted .*/g)]).toEqual([6, [`deleted ${folder}/b`]]);
   });
 });

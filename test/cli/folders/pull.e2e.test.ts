@@ -76,7 +76,7 @@ test("an obstacle is skipped, or removed by --delete, but a link is never follow
   const first = await pull("way/", folder);
   expect(Object.values(skippedIn(first.stdout, "way/"))).toEqual(Array(6).fill("in_the_way"));
   expect(filesOf(folder)).toEqual({ flat: "1", "deep/x": "1", "repo/.git/HEAD": "1" });
-  const second = await pull("way/", folder, "--delete");
+  const second = await pull("way/", folder, "--delete", "--yes");
   expect([second.code, skippedIn(second.stdout, "way/")]).toEqual([6, { repo: "protected" }]);
   expect(filesOf(folder)).toEqual({ ...keys, "repo/.git/HEAD": "1" });
   expect(fs.readdirSync(folder)).not.toContain("unrelated");
@@ -106,7 +106,7 @@ test("--dry-run lists what --delete removes, but not reserved or excluded names"
 test("deleted files are named on standard error, and the result stays one line", async () => {
   const folder = writeFiles(temporaryFolder(), { "a/obstacle": "1", "old/two\nlines": "1" });
   await setKeys(cli, "named/", { a: "1" });
-  const { code, stdout, stderr } = await pull("named/", folder, "--delete");
+  const { code, stdout, stderr } = await pull("named/", folder, "--delete", "--yes");
   expect([code, JSON.parse(stdout).deleted]).toEqual([0, 2]);
   expect(stderr.trimEnd().split("\n")).toEqual([
     `quorate: deleted ${folder}/a/obstacle`,

@@ -76,7 +76,7 @@ test("a push and a pull reproduce the files, and the undo restores the keys", as
     expect(keys).toEqual({ ...filter(given.keys, stays), ...filter(source, isPushed) });
 
     const to = writeFiles(join(parent, "to"), given.target);
-    const { code, stdout } = await cli.call(["pull", prefix, to, ...flags]);
+    const { code, stdout } = await cli.call(["pull", prefix, to, "--yes", ...flags]);
     const skipped = skippedIn(stdout, prefix);
     const written = filter(keys, (name) => !(name in skipped) && !/(^|\/)$/.test(name));
     const left = filter(given.target, (name) => {
@@ -115,7 +115,7 @@ test("wherever two pulls overlap, one that reports success has every file", asyn
     const [prefix, files] = [`overlap ${run++}/`, { ...source, ...numbered(8) }];
     await setKeys(cli, prefix, files);
     const folder = writeFiles(temporaryFolder(), target);
-    const args = ["pull", prefix, folder, "--delete"];
+    const args = ["pull", prefix, folder, "--delete", "--yes"];
     const first = await pausedAfter(cli, pauses[0], args);
     const second = await pausedAfter(cli, pauses[1], args);
     for (const finish of [first, second]) {

@@ -1,0 +1,41 @@
+/** Keeps a pull from emptying the wrong folder, because deleted files cannot be restored. */
+import { CommandError, EXIT } from "../exit.ts";
+import { isConfirmed } from "../input.ts";
+import { pluralize } from "../units.ts";
+import type { Folder } from "./folder.ts";
+import { isFolderName } from "./names.ts";
+import { removalsOf } from "./pull-apply.ts";
+import type { PullPlan } from "./pull-plan.ts";
+
+export interface ConsentOptions {
+  readonly folder: Folder;
+  /** Whether `--yes` is set. */
+  readonly hasConsent: boolean;
+}
+
+/** Unlike other failures of a round, this one ends `pull --watch`. */
+export class NoConsentError extends CommandError {}
+
+const NAMED_FILES_MAX = 3;
+
+/** `plan` must cover the whole folder. Rejects with NoConsentError, or with the signal's reason. */
+export async function requireConsent(
+  plan: PullPlan,
+  { folder, hasConsent }: ConsentOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  if (hasConsent || plan.sharesFile) return;
+  const files = removalsOf(plan).filter(({ name }) => !isFolderName(name));
+  if (files.length === 0) return;
+  const names = files.slice(0, NAMED_FILES_MAX).map(({ name }) => folder.display(name));
+  const count = pluralize(files.length, "file");
+  const loss = `--delete would delete ${count}, such as ${names.join(", ")}`;
+  const problem = `${folder.display("")} has no file in common with the prefix, and ${loss}`;
+  if (!process.stdin.isTTY) {
+    throw new NoConsentError(`${problem}: check the folder, or add --yes`, EXIT.usage);
+  }
+  const terminal = { input: process.stdin, output: process.stderr, signal };
+  const isAgreed = await isConfirmed(`${problem}. Continue?`, terminal);
+  signal.throwIfAborted();
+  if (!isAgreed) throw new NoConsentError("nothing was changed", EXIT.failed);
+}
