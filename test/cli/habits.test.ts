@@ -66,6 +66,11 @@ describe("the version option", () => {
   });
 });
 
+test.each(["list", "ls", "verify", "status"])("backup %s does not save a backup", async (word) => {
+  const stderr = expect.stringMatching(new RegExp(`quorate inspect.*\\./${word}`));
+  expect(await call(`backup ${word}`)).toEqual({ code: 2, stdout: "", stderr });
+});
+
 describe("an option without its value", () => {
   test("never takes the next option as its value, in any command", async () => {
     const check = async (command: Command, path: readonly string[]) => {

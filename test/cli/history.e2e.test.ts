@@ -1,7 +1,5 @@
 /** `quorate history`, and what other commands say about a mistake, against a real node. */
-import { execFile } from "node:child_process";
 import { join } from "node:path";
-import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
@@ -9,7 +7,6 @@ import { call } from "../support/client.ts";
 import { LONG_TIMEOUTS } from "../support/stable-leader.ts";
 import { until } from "../support/until.ts";
 import { CliFixture } from "./fixture.ts";
-import { PROGRAM } from "./run.ts";
 
 let cli: CliFixture;
 let client: QuorateClient;
@@ -129,12 +126,8 @@ test("an undo says how many keys of locks it has left alone", async () => {
   });
 });
 
-test("du shows bytes and a total, and a backup named list points to inspect", async () => {
+test("du shows bytes and a total", async () => {
   expect((await table("du")).stdout).toMatch(/\nq\/ +1 +132 B .*\n\(total\) +3 +398 B /s);
-  const options = { cwd: temporaryFolder(), encoding: "utf8" } as const;
-  const args = [PROGRAM, "backup", "list", "-e", cli.endpoints];
-  const { stderr } = await promisify(execFile)(process.execPath, args, options);
-  expect(stderr).toContain("see quorate inspect");
 });
 
 test.each([

@@ -12,13 +12,7 @@ import {
   writeStandardOutput,
 } from "../output-file.ts";
 import { Progress } from "../progress.ts";
-import {
-  type CommonOptions,
-  type Session,
-  warn,
-  withCommonOptions,
-  withSession,
-} from "../session.ts";
+import { type CommonOptions, type Session, withCommonOptions, withSession } from "../session.ts";
 import { formatSize } from "../units.ts";
 import type { Backup } from "../../client/index.ts";
 import { MalformedError } from "../../lib/bytes.ts";
@@ -44,9 +38,9 @@ export function addBackupCommand(program: Command): void {
     .addHelpText("after", NOTES)
     .action((file: string, flags: CommonOptions) => {
       if (["list", "ls", "verify", "status"].includes(file)) {
-        warn(
-          `saving a backup to a file named ${file}; to list or verify backups, see quorate inspect`,
-        );
+        const advice = `to save a backup under that name, write ./${file}`;
+        const text = `to list or verify backups, use quorate inspect; ${advice}`;
+        throw new CommandError(text, EXIT.usage);
       }
       const isStdout = file === "-" || isStandardOutput(file);
       if (isStdout && process.stdout.isTTY) {
