@@ -55,7 +55,8 @@ export function variableWarnings(program: Command, env: Readonly<Environment>): 
   return unknownVariables(known, env)
     .filter((name) => /^\ufeff?QUORATE_/i.test(name))
     .map((name) => {
-      return `the variable ${name} is unknown and ignored: did you mean ${nearestName(name, known)}?`;
+      const meant = nearestName(name, known);
+      return `the variable ${name} is unknown and ignored: did you mean ${meant}?`;
     });
 }
 

@@ -58,16 +58,16 @@ test.each(["..", "a/../b", "/", "a b", "schön/€", "%2F", "?strict", "-", "__p
 describe("put", () => {
   test("reads the value from standard input with -", async () => {
     const input = "line 1\nline 2\n";
-    expect(printed(await fixture.call(["put", "notes", "-"], { input }))["value"]).toBe(input);
+    printed(await fixture.call(["put", "notes", "-"], { input }));
     expect(printed(await fixture.call(["get", "notes"]))["value"]).toBe(input);
     const { stdout } = await fixture.call(["get", "notes", "--raw"]);
     expect(stdout).toBe(input);
   });
 
-  test("prints a value that is not UTF-8 in base64", async () => {
+  test("stores a value that is not UTF-8, which get prints in base64", async () => {
     const input = new Uint8Array([0xff, 0, 0xfe]);
     const encoded = { value: Buffer.from(input).toString("base64"), encoding: "base64" };
-    expect(printed(await fixture.call(["put", "bytes", "-"], { input }))).toMatchObject(encoded);
+    printed(await fixture.call(["put", "bytes", "-"], { input }));
     expect(printed(await fixture.call(["get", "bytes"]))).toMatchObject(encoded);
   });
 

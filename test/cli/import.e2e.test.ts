@@ -33,7 +33,16 @@ afterAll(async () => {
 });
 
 const read = async (key: string) => (await call(`${to}/v1/kv/${key}`)).body;
-const importing = (...flags: string[]) => ["import", "etcd", "--from", from, "-e", to, ...flags];
+const importingFrom = (urls: string, ...flags: string[]) => [
+  "import",
+  "etcd",
+  "--from",
+  urls,
+  "-e",
+  to,
+  ...flags,
+];
+const importing = (...flags: string[]) => importingFrom(from, ...flags);
 const revisionOf = async ({ kv }: Clients) =>
   (await kv.range({ key: bytes("a") })).header?.revision ?? 0n;
 
@@ -106,7 +115,7 @@ test("deletes keys that are not in the source only with --delete-extra", async (
 
 test("--follow skips a dead endpoint, blocks other writes, and keeps leases alive", async () => {
   for (let at = 0; at < 10; at++) await source.put("other", "ahead of the target");
-  const running = start(importing("--follow", "--from", `${deadUrl},${from}`));
+  const running = start(importingFrom(`${deadUrl},${from}`, "--follow"));
   await running.printed('"copied"');
   await expect(target.put("intruder", "1")).rejects.toThrow("an import from etcd is running");
   const refused = await call(`${to}/v1/kv/intruder`, { method: "PUT", body: { value: "1" } });
@@ -160,7 +169,7 @@ test("does not block writes to a target that has keys outside the imported prefi
 });
 
 test("reports an unreachable source in one line", async () => {
-  const { code, stderr } = await quorate(importing("--from", deadUrl, "--timeout", "100ms"));
+  const { code, stderr } = await quorate(importingFrom(deadUrl, "--timeout", "100ms"));
   expect(code).toBe(3);
   expect(stderr).toMatch(new RegExp(`^quorate: ${deadUrl}: .+\n$`));
 });
@@ -176,7 +185,7 @@ test("falls back to copying without revisions if a proxy lacks HTTP/2", async ()
   }).listen((await freePorts(1))[0], "127.0.0.1");
   await once(proxy, "listening");
   const urls = `${deadUrl},http://127.0.0.1:${proxy.address().port}`;
-  const flags = importing("--from", urls, "--prefix", "plain/", "--timeout", "10s");
+  const flags = importingFrom(urls, "--prefix", "plain/", "--timeout", "10s");
   await source.lease.leaseGrant({ TTL: 600n, ID: 88n });
   await source.put("plain/a", "1", 88n);
   expect((await quorate([...flags, "--delete-extra"])).code).toBe(3);

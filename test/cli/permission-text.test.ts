@@ -40,7 +40,7 @@ test.for([
   [["/app/*", "--exact"], 'read the key "/app/*"'],
   [["/app/*"], 'read "/app/*"*'],
   [["/app/a", "--exact"], "read /app/a"],
-  [["", "--end", "m"], 'read "" to m'],
+  [["--all-keys", "--end", "m"], 'read "" to m'],
 ] as const)("the range %j is printed as %s", async ([range, text]) => {
   await cli.call(["role", "set", "shown", "--operator"]);
   const { stdout } = await cli.call(["role", "grant", "shown", "read", ...range, "-o", "table"]);

@@ -84,7 +84,7 @@ test.each([
   [["get", "a", "b"], "but got 2: a, b. Usage: quorate get [options] <key>"],
   [["lease", "grant"], "'ttl'; usage: quorate lease grant [options] <ttl>"],
   [["get", "--prefix", "app/"], "unknown option '--prefix'; use quorate list <prefix>"],
-  [["role", "set", "app"], "specify --read, --write, --read-write or --operator"],
+  [["role", "set", "app"], "specify --read, --write, --read-write, --all-keys or --operator"],
   [["watch", "app/", "--prefix"], "argument missing; it takes the prefix, as in --prefix app/"],
 ])("%j gets a hint on the correct usage", async (args, advice) => {
   expect((await inProcess(args)).stderr.endsWith(`${advice}\n`)).toBe(true);

@@ -40,7 +40,7 @@ test("users, roles and tokens control access while authentication is enabled", a
   expect(await fixture.run(["txn"], { ...ann, input: txn })).toMatchObject({ code: 0, stderr: "" });
   const from = fixture.endpoints.replace("//", "//ann:second@");
   const copied = await fixture.run(["import", "etcd", "--from", from, "--prefix", "app/"], ann);
-  expect(copied).toMatchObject({ code: 0, stderr: expect.stringContaining("without revisions") });
+  expect(copied).toMatchObject({ code: 6, stderr: expect.stringContaining("without revisions") });
   expect(copied.stdout).toContain('{"compared":2,"differing":0}');
   const denied = await fixture.call(["put", "other", "1"], ann);
   expect(denied.stderr).toMatch(/^quorate: PERMISSION_DENIED: ann does not have permission/);

@@ -85,7 +85,8 @@ describe.skipIf(!hasEtcd)("with real etcd", { timeout: 120_000 }, () => {
     await theirs.kv.deleteRange({ key: bytes("z") });
     for (const value of ["x", "y"]) await theirs.put("a", value);
     await theirs.kv.compact({ revision: await theirs.put("b", "1"), physical: true });
-    expect(await quorate([...args, "--from-user", "root:pw"])).toMatchObject({
+    expect((await quorate([...args, "--from-user", "root:pw"])).stderr).toContain('such as "z"');
+    expect(await quorate([...args, "--from-user", "root:pw", "--delete-extra"])).toMatchObject({
       code: 0,
       stderr: "",
     });
