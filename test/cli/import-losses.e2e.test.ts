@@ -5,7 +5,7 @@ import { CliFixture } from "./fixture.ts";
 /** A Quorate node stands in for etcd. */
 async function twoClusters() {
   const [source, target] = await Promise.all([CliFixture.start(), CliFixture.start()]);
-  onTestFinished(async () => void (await Promise.all([source.end(), target.end()])));
+  for (const cli of [source, target]) onTestFinished(() => cli.end());
   const copy = (...flags: string[]) =>
     target.call(["import", "etcd", "--from", source.endpoints, ...flags]);
   return { source, target, copy };
