@@ -11,6 +11,7 @@ import { parseRevocationLists } from "../../src/server/tls/certs/revoked.ts";
 import { lockDirectory } from "../../src/core/storage/lock.nodejs.ts";
 import { inProcess } from "./in-process.ts";
 import { printed, quorate } from "./run.ts";
+import { configWith } from "../server/config/configuration.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-certs-"));
 const dir = join(folder, "certs");
@@ -64,6 +65,21 @@ test("create issues a CA and certificates for three nodes and a user", () => {
 test("create for an additional user prints a command with a node's address", async () => {
   const { stdout } = await inProcess(["certs", "create", "bob", "--dir", dir], { terminal: true });
   expect(stdout).toContain("quorate status --endpoints https://10.0.0.1:4001 ");
+});
+
+test("the flags that create prints require a certificate on both ports", async () => {
+  const args = ["certs", "create", "n1=10.0.0.1", "--dir", join(folder, "advice")];
+  const { stdout } = await inProcess(args, { terminal: true });
+  const lines = stdout.split("\n").filter((line) => line.startsWith("  --"));
+  const words = lines.join(" ").matchAll(/--([\w-]+)(?: (\w\S*))?/g);
+  const flags = Object.fromEntries([...words].map(([, flag, value = "true"]) => [flag, value]));
+  const listen = { "client-listen": "10.0.0.1:4001", "peer-listen": "10.0.0.1:5001" };
+  expect(configWith({ ...flags, ...listen })).toMatchObject({
+    clientCertAuth: true,
+    peerTrustedCaFile: expect.stringMatching(/ca\.crt$/),
+    insecure: false,
+  });
+  expect(stdout).toContain("quorate certs create root");
 });
 
 test("renew issues a new certificate, and revoke also revokes the earlier ones", async () => {

@@ -151,8 +151,12 @@ function nextSteps(
       "\nCopy ca.crt and each node's certificate and key to that node. Use https:// in all URLs.",
       `Start ${name} with these flags, and the others likewise:`,
       `  --cert-file ${name}.crt --key-file ${name}.key --trusted-ca-file ca.crt \\`,
+      "  --client-cert-auth \\",
       `  --peer-cert-file ${name}.crt --peer-key-file ${name}.key --peer-trusted-ca-file ca.crt`,
     );
+    if (subjects.every(isNode)) {
+      steps.push(`\nClients need a certificate too: quorate certs create root --dir ${path}`);
+    }
   }
   if (user !== undefined) {
     const file = join(path, user.name);
