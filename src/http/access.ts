@@ -20,6 +20,8 @@ export interface AccessRules {
   readonly origins: readonly string[];
   /** Whether `*` in `origins` also allows writes, as in etcd. */
   readonly mayAnyOriginWrite?: boolean;
+  /** The flag that sets `origins`, for error messages. Default: `--allow-origin`. */
+  readonly originFlag?: string;
 }
 
 /** Loopback hosts, which are always allowed. */
@@ -51,18 +53,18 @@ export class Access {
   readonly #allowPrivateHosts: boolean;
   readonly #origins: ReadonlySet<string>;
   readonly #isOpenToAll: boolean;
+  readonly #originFlag: string;
   readonly #memberOrigins: () => readonly string[];
   /** The last allowed host, cached because most requests use the same one. */
   #lastAllowedHost = "";
 
-  constructor(
-    { hosts, allowPrivateHosts, origins, mayAnyOriginWrite = false }: AccessRules,
-    members: () => readonly string[],
-  ) {
+  constructor(rules: AccessRules, members: () => readonly string[]) {
+    const { hosts, allowPrivateHosts, origins, mayAnyOriginWrite = false } = rules;
     this.#hosts = new Set([...LOCAL_HOSTS, ...hosts]);
     this.#allowPrivateHosts = allowPrivateHosts;
     this.#origins = new Set(origins);
     this.#isOpenToAll = mayAnyOriginWrite && origins.includes(ANY);
+    this.#originFlag = rules.originFlag ?? "--allow-origin";
     this.#memberOrigins = members;
   }
 
@@ -89,7 +91,7 @@ export class Access {
     if (isSameOrigin(host, headers) || isNavigation(request)) return null;
     const isAllowed = origin !== undefined && this.#isAllowed(origin);
     if (!isAllowed && !(this.#origins.has(ANY) && isSafe(targetMethod(request)))) {
-      return originRefused(origin);
+      return originRefused(origin, this.#originFlag);
     }
     response.setHeader("access-control-allow-origin", isAllowed ? origin : ANY);
     response.setHeader("access-control-expose-headers", "*");
@@ -159,8 +161,7 @@ function hostRefused(host: string): HttpError {
   return new HttpError("HOST_NOT_ALLOWED", `${text} --allow-host ${name}`);
 }
 
-function originRefused(origin: string | undefined): HttpError {
-  const flag = "--allow-origin";
+function originRefused(origin: string | undefined, flag: string): HttpError {
   const text =
     origin === undefined || origin === "null"
       ? `this cross-origin request is not allowed: see ${flag}`

@@ -200,14 +200,8 @@ function refusalExplainer(
   };
 }
 
-function accessRules({
-  clientListen,
-  clientUrls,
-  allowHost,
-  allowOrigin,
-  hasStrictHostList,
-  mayAnyOriginWrite,
-}: Config): AccessRules {
+function accessRules(config: Config): AccessRules {
+  const { clientListen, clientUrls, allowHost, allowOrigin, hasStrictHostList } = config;
   const listening = clientListen.map(asAddress);
   const advertised = clientUrls.map((url) => new URL(url));
   const own = [...listening.map((at) => new URL(`http://${formatAddress(at)}`)), ...advertised];
@@ -215,6 +209,7 @@ function accessRules({
     hosts: [...own.map(({ hostname }) => hostname), ...allowHost],
     allowPrivateHosts: !hasStrictHostList && listening.some(({ host }) => !isLoopback(host)),
     origins: [...advertised.map(({ origin }) => origin), ...allowOrigin],
-    mayAnyOriginWrite,
+    mayAnyOriginWrite: config.mayAnyOriginWrite,
+    originFlag: withFlagsOf(config, "--allow-origin"),
   };
 }

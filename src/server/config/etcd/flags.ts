@@ -176,7 +176,11 @@ const table = {
   "cipher-suites": copied("text", "cipherSuites", "RC4 and 3DES are never offered."),
   "tls-min-version": copied("text", "tlsMinVersion"),
   "tls-max-version": copied("text", "tlsMaxVersion"),
-  cors: mapped("text", "allowOrigin", "The default is *, which also allows writes."),
+  cors: mapped(
+    "text",
+    "allowOrigin",
+    "By default, other origins are refused. * also allows writes.",
+  ),
   "host-whitelist": mapped(
     "text",
     "allowHost",

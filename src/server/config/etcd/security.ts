@@ -35,7 +35,7 @@ export function translateSecurity(to: Translation): void {
   dropUnusedTls(to);
   translateTls(to);
   translateHosts(to);
-  to.set("allowOrigin", to.get("cors")?.text ?? "*", "cors");
+  to.copy("allowOrigin", "cors");
   to.set("insecure", true, "listen-client-urls");
   const seconds = Math.min(to.number("auth-token-ttl"), TOKEN_SECONDS_MAX);
   if (seconds !== 0) to.set("authTokenTtl", seconds, "auth-token-ttl");

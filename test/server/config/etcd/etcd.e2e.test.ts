@@ -74,7 +74,7 @@ test("a node serves all its URLs, and --force-new-cluster recovers a lost quorum
   expect(readFileSync(join(folder, "notified"), "utf8")).toBe("--ready --status=serving\n");
 
   const pair = { key: "YQ==", value: "Yg==" };
-  const foreign = { host: "etcd.example.com", origin: "https://app.example.com" };
+  const foreign = { host: "etcd.example.com" };
   expect((await post(`${second}/v3/kv/put`, pair, foreign)).status).toBe(200);
   expect(await (await fetch(`${metrics}/metrics`)).text()).toContain("etcd_server_has_leader 1");
   const statuses = ["livez", "readyz", "health", "v1/kv/a", "v1/status", "livez/../v1/kv/a"].map(
@@ -156,4 +156,29 @@ test("a node starts with the unusual settings that etcd installers generate", as
   }
   await stop();
   expect(readFileSync(join(folder, "new/logs/etcd.log"), "utf8")).toContain("ready to serve");
+});
+
+test.each([
+  [[], 403],
+  [["--cors=*"], 200],
+  [["--cors=https://news.example"], 200],
+])("with the flags %j, a page of another origin gets status %i", async (flags, status) => {
+  const folder = temporaryFolder();
+  linkIn(folder);
+  const [url, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
+  const urls = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`];
+  await start(folder, [...urls, `--listen-peer-urls=${peer}`, ...flags]);
+  const foreign = { origin: "https://news.example", "sec-fetch-site": "cross-site" };
+  const own = { origin: "http://kv.example.org", host: "kv.example.org" };
+  for (const [path, body] of [
+    ["/v3/kv/put", { key: btoa("k") }],
+    ["/v3beta/kv/range", { key: btoa("k") }],
+    ["/v1/txn", { success: [{ put: { key: "k", value: "v" } }] }],
+  ] as const) {
+    const json = { "content-type": "application/json" };
+    const response = await post(url + path, body, { ...json, ...foreign });
+    expect(response.status, path).toBe(status);
+    if (status === 403) expect(JSON.stringify(response.body)).toContain("--cors");
+    expect((await post(url + path, body, { ...json, ...own })).status, path).toBe(200);
+  }
 });

@@ -46,7 +46,7 @@ const TLS = `${HTTPS} --cert-file=c --key-file=k`;
 const PEER_TLS = `${PEER_HTTPS} --peer-cert-file=c --peer-key-file=k --peer-trusted-ca-file=a`;
 const file = (name: string) => join(process.cwd(), name);
 
-test("the defaults are those of etcd", () => {
+test("the defaults are those of etcd, except that no foreign origin is allowed", () => {
   expect(run("")).toMatchObject({
     warnings: [],
     config: {
@@ -64,7 +64,7 @@ test("the defaults are those of etcd", () => {
       autoCompaction: null,
       watchProgressMs: 600_000,
       allowHost: ["*"],
-      allowOrigin: ["*"],
+      allowOrigin: [],
       insecure: true,
       logOutput: ["stderr"],
     },
