@@ -12,13 +12,25 @@ is_ready() {
     return
   fi
   exec 3<>"/dev/tcp/$address" || return
-  # Deployments with these variables may start their nodes in turn, so an open port is enough.
-  [[ $kind = https && (-n $QUORATE_CERT_FILE || $QUORATE_AUTO_TLS = true) ]] && return
   printf 'GET /readyz HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n' >&3
   read -r _ status _ <&3
   [[ $status = 200 ]] && return
+  # Deployments with these variables may start their nodes in turn, so they need no quorum.
+  if [[ $kind = https && (-n $QUORATE_CERT_FILE || $QUORATE_AUTO_TLS = true) ]]; then
+    ! waits_for_authentication "$address"
+    return
+  fi
   cat <&3 >&2
   return 1
+}
+
+# Such a node needs other settings, so a rolling upgrade must stop at it. Only a request with TLS
+# gets the reason why a node is not ready.
+waits_for_authentication() {
+  node -e 'const [host, port] = process.argv[1].split("/");
+    const options = { host, port, path: "/readyz?verbose", rejectUnauthorized: false };
+    https.get(options, (response) => response.pipe(process.stdout)).on("error", () => {});
+  ' "$1" | grep -F "waiting for authentication" >&2
 }
 
 # Each node publishes its address as a socket name: see src/server/health-target.ts.

@@ -1,6 +1,10 @@
 /**
- * Refuses to listen beyond loopback without TLS. Version 0.1.0 allowed that, so a node with one of
- * its data directories only gets a warning: an upgrade must not take a cluster down.
+ * Decides what a port beyond loopback needs, unless the node has `--insecure`. Both ports must
+ * require TLS. The peer port must verify certificates, and the client port needs certificates or
+ * authentication.
+ *
+ * Version 0.1.0 allowed ports without TLS, so a node with one of its data directories only gets a
+ * warning about them: an upgrade must not take a cluster down.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -31,7 +35,7 @@ const LATER_COMMANDS: ReadonlySet<string> = new Set(["quota", "format", "bump"])
 export function checkInsecurePorts(
   config: Config,
 ): (parts: NodeComponents, log: Log) => Promise<void> {
-  const problem = missingTlsMessage(config);
+  const problem = insecurePortMessage(config);
   if (problem === null) return async () => {};
   const places = [config.dataDir, memberPathsOf(config.dataDir).quorate];
   const has = (name: string) => places.some((place) => existsSync(join(place, name)));
@@ -47,17 +51,57 @@ export function checkInsecurePorts(
   };
 }
 
-/** Returns an error message if a non-loopback listener has neither TLS nor `--insecure`. */
-function missingTlsMessage(config: Config): string | null {
-  const [open] = (["clientListen", "peerListen"] as const).flatMap((key) => {
-    const hosts = config[key].filter(({ isTls }) => !isTls).map((at) => asAddress(at).host);
-    return hosts.filter((host) => !isLoopback(host)).map((host) => `--${flagOf(key)} ${host}`);
-  });
-  if (config.insecure || open === undefined) return null;
+/**
+ * Returns what a node waits for while authentication is disabled, as a noun phrase for the gate.
+ * Returns null if the node may serve clients without authentication.
+ */
+export function protectionToWaitFor(config: Config): string | null {
+  const isExposed = exposedListeners(config, "clientListen").some(({ isTls }) => isTls);
+  if (!isExposed || config.insecure || config.clientCertAuth) return null;
   return (
-    `${open} has no TLS: anyone who can reach it could read and change everything. Create ` +
-    "certificates with quorate certs, or add --insecure if only trusted machines can reach it"
+    "authentication: other machines can reach --client-listen, and TLS alone lets anyone read " +
+    "and change everything. To keep serving clients without credentials, restart this node with " +
+    "--insecure. To protect the cluster, restart it with --client-cert-auth and " +
+    "--trusted-ca-file, or enable authentication with --root-password. Both protections refuse " +
+    "clients without credentials at once"
   );
+}
+
+/** Returns an error message if a listener needs `--insecure`, whatever the cluster's data is. */
+function insecurePortMessage(config: Config): string | null {
+  if (config.insecure) return null;
+  const orInsecure = "or add --insecure if only trusted machines can reach it";
+  const create = "Create certificates with quorate certs";
+  const anyone = "anyone who can reach it could read and change everything";
+  for (const key of ["clientListen", "peerListen"] as const) {
+    for (const { host, isTls } of exposedListeners(config, key)) {
+      const port = `--${flagOf(key)} ${host}`;
+      if (!isTls) {
+        return `${port} has no TLS: ${anyone}. ${create}, ${orInsecure}`;
+      }
+      if (config.allowPlain) {
+        const problem = `${port} accepts connections without TLS: ${anyone}`;
+        return `${problem}. Remove --allow-plain, ${orInsecure}`;
+      }
+      if (key === "peerListen" && config.peerAutoTls) {
+        return (
+          `${port} verifies no certificates with --peer-auto-tls: anyone who can reach it could ` +
+          `pose as a member. ${create}, ${orInsecure}`
+        );
+      }
+    }
+  }
+  return null;
+}
+
+/** The listeners of a port that other machines can reach. */
+function exposedListeners(
+  config: Config,
+  key: "clientListen" | "peerListen",
+): readonly { readonly host: string; readonly isTls: boolean }[] {
+  return config[key]
+    .map((at) => ({ host: asAddress(at).host, isTls: at.isTls === true }))
+    .filter(({ host }) => !isLoopback(host));
 }
 
 function isFromFirstRelease({ self, store, opened }: NodeComponents): boolean {

@@ -1,7 +1,8 @@
 /**
  * Opens a started node to clients once it has caught up with a leader, and so has current
  * permissions. Without a quorum, the node opens once it has restored the state that it served
- * before. If it can do neither, it serves only its status.
+ * before. If it can do neither, it serves only its status. So does a node that would be open to
+ * other machines, until authentication is enabled.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Config } from "./config/config.ts";
@@ -14,10 +15,13 @@ import type { Gate } from "../service/gate.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
 import type { NodeComponents } from "./components.ts";
 import { canReachQuorum } from "./members/quorum-probe.ts";
+import { protectionToWaitFor } from "./insecure-ports.ts";
+import type { Log } from "./process/log.ts";
 
 interface Options {
-  readonly config: Pick<Config, "electionMs" | "rootPassword">;
+  readonly config: Config;
   readonly jobs: Jobs;
+  readonly log: Pick<Log, "error">;
 }
 
 /** Requests queue for this many election timeouts, and then fail with the reason for the wait. */
@@ -27,20 +31,39 @@ const FAILED_PROBES_MIN = 2;
 
 export function openGate(gate: Gate, parts: NodeComponents, options: Options): void {
   const { service, opened } = parts;
-  const { config, jobs } = options;
+  const { config, jobs, log } = options;
   const defer = (run: () => void) => service.scheduler.defer("requests queued during startup", run);
   queueRequests(gate, defer, QUEUE_ELECTIONS * config.electionMs);
   gate.waitsFor = "a leader, to confirm current permissions";
   let isCaughtUp = false;
   let failedProbes = 0;
   let mayLackData = false;
+  // Null once the gate has opened, so that `auth disable` never stops a node that runs.
+  let protection = protectionToWaitFor(config);
   const open = () => {
+    if (protection !== null && !parts.store.users.isEnabled) {
+      if (gate.needsOperator) return;
+      gate.needsOperator = true;
+      gate.waitsFor = protection;
+      log.error(`this node serves no clients, and is ${gate.waitingMessage}`);
+      return gate.serve(service, defer);
+    }
+    protection = null;
+    gate.needsOperator = false;
     opened.node.commitRecorder.start();
     gate.waitsFor = null;
     gate.serve(service, defer);
   };
+  const openWhenProtected = () => {
+    open();
+    if (!gate.needsOperator) return;
+    const job = jobs.every("the wait for authentication", config.heartbeatMs, () => {
+      open();
+      if (!gate.needsOperator) job.cancel();
+    });
+  };
   const probe = jobs.every("the quorum probe", config.electionMs, async () => {
-    if (gate.service === null) {
+    if (gate.service === null || gate.needsOperator) {
       failedProbes = (await canReachQuorum(parts, config.electionMs)) ? 0 : failedProbes + 1;
       const isAlone = failedProbes >= FAILED_PROBES_MIN && !isReplaying(opened);
       // A quarantined or removed node never catches up. The gate lets only status requests pass.
@@ -51,6 +74,7 @@ export function openGate(gate: Gate, parts: NodeComponents, options: Options): v
     // rollback, the gate reopens only once the node has caught up with a leader.
     mayLackData ||= !hasRestoredState(opened);
     if (!mayLackData) return open();
+    gate.needsOperator = false;
     gate.waitsFor = "a leader, as this node may lack data that it has served before";
     gate.serve(service, defer);
   });
@@ -58,7 +82,7 @@ export function openGate(gate: Gate, parts: NodeComponents, options: Options): v
   service.whenCaughtUp(() => {
     isCaughtUp = true;
     probe.cancel();
-    void initializeCluster(gate, parts, options).then((isDone) => isDone && open());
+    void initializeCluster(gate, parts, options).then((isDone) => isDone && openWhenProtected());
   });
 }
 

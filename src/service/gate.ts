@@ -1,5 +1,5 @@
 /** Admits client requests on both APIs only while this node can serve them. */
-import { ServiceError } from "../net/request/errors.ts";
+import { NeedsOperatorError, ServiceError } from "../net/request/errors.ts";
 import { Health } from "./health.ts";
 import type { KvService } from "./kv-service.ts";
 
@@ -12,6 +12,8 @@ export class Gate {
   catchingUp: (() => Promise<void>) | null = null;
   /** What startup is waiting for, as a noun phrase. While set, only status requests are served. */
   waitsFor: string | null = null;
+  /** Whether only the operator can end the wait in `waitsFor`. */
+  needsOperator = false;
   /** While a swap from etcd delays startup, what it waits for and the operator's next step. */
   swapStatus: string | null = null;
   /** If the state is known to be corrupt, the reason for rejecting all requests. */
@@ -80,7 +82,9 @@ export class Gate {
   }
 
   notStarted(): ServiceError {
-    return new ServiceError("NOT_READY", this.waitingMessage ?? "this node is starting");
+    const message = this.waitingMessage ?? "this node is starting";
+    if (this.needsOperator) return new NeedsOperatorError(message);
+    return new ServiceError("NOT_READY", message);
   }
 
   get isStarted(): boolean {

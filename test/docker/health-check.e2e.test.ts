@@ -56,6 +56,12 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "the health check", () 
     await expect(check()).resolves.toEqual({ stdout: "", stderr: "" });
   });
 
+  test("fails for a node that refuses clients because TLS is its only protection", async () => {
+    const options = ["--env=QUORATE_AUTO_TLS=true", "--env=QUORATE_INSECURE=false"];
+    const { check } = await start("quorate serve", options, "--client-cert-auth");
+    await expect(check()).rejects.toMatchObject({ stderr: expect.stringContaining("--insecure") });
+  });
+
   test("fails without a ready node, even if another container on its network has one", async () => {
     const { id } = await start("quorate serve --peer-listen 127.0.0.1:7001", [], "ready to serve");
     const other = NO_QUORUM.replace("5001", "5003");

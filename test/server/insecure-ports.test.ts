@@ -66,3 +66,18 @@ test("in the Docker image, a node that listens on 0.0.0.0 has a default client U
   expect(urlOf({ "client-listen": "10.0.0.1:6001" })).toBe("http://10.0.0.1:6001");
   expect(urlOf({ "client-url": "http://kv.example.com" })).toBe("http://kv.example.com");
 });
+
+const PEER_FILES = { "peer-cert-file": "c", "peer-key-file": "k", "peer-trusted-ca-file": "a" };
+const CLIENT_FILES = { "cert-file": "c", "key-file": "k", "trusted-ca-file": "a" };
+
+test.each([
+  ["client-listen", { ...CLIENT_FILES, "client-cert-auth": "true" }, "allow-plain"],
+  ["peer-listen", PEER_FILES, "allow-plain"],
+  ["peer-listen", {}, "peer-auto-tls"],
+])("--%s beyond loopback with %j needs --insecure for --%s", (port, files, weakening) => {
+  const local = { ...files, [weakening]: "true" };
+  const exposed = { ...local, [port]: "10.0.0.1:6001" };
+  expect(() => configWith(exposed)).toThrow(new RegExp(`--${port} .*--${weakening}.*--insecure`));
+  expect(() => configWith({ ...exposed, insecure: "true" })).not.toThrow();
+  expect(() => configWith(local)).not.toThrow();
+});

@@ -1,5 +1,5 @@
 /** The conditions under which a starting node begins to serve clients. */
-import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { RaftLog } from "../../src/core/raft/log.ts";
 import { encodeCommand } from "../../src/core/kv/commands/command.ts";
 import { KvStore } from "../../src/core/kv/store.ts";
@@ -13,10 +13,14 @@ import { openGate } from "../../src/server/open-gate.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
 import { eventually } from "../support/until.ts";
+import { configWith } from "./config/configuration.ts";
 
 const ELECTION_MS = 50;
 const clock = { type: "clock" };
 const enable = { type: "auth", change: { type: "enable", passwordHash: "h" } };
+const disable = { type: "auth", change: { type: "disable" } };
+const PASSWORD = { "root-password": "secret" };
+const TLS_ALONE = { "auto-tls": "true", "client-listen": "10.0.0.1:4001" };
 const CRASHED = { index: 1, isFinal: false };
 
 let jobs;
@@ -68,9 +72,10 @@ function start(options = {}) {
     service,
   };
   const gate = new Gate();
-  const config = { electionMs: ELECTION_MS, rootPassword: options.rootPassword ?? null };
-  openGate(gate, parts, { config, jobs });
-  return { gate, core, parts, commitRecorder, catchUp: () => caughtUp[0]() };
+  const config = { ...configWith(options.flags ?? {}), electionMs: ELECTION_MS };
+  const logError = vi.fn();
+  openGate(gate, parts, { config, jobs, log: { error: logError } });
+  return { gate, core, parts, commitRecorder, logError, catchUp: () => caughtUp[0]() };
 }
 
 test("with a quorum, requests wait for the node to catch up, or time out", async () => {
@@ -192,7 +197,7 @@ test("a new cluster has no id and serves nothing until its first command is appl
 });
 
 test("with --root-password, a node without a quorum never serves unauthenticated", async () => {
-  const { gate, parts } = start({ commit: { index: 1, isFinal: true }, rootPassword: "secret" });
+  const { gate, parts } = start({ commit: { index: 1, isFinal: true }, flags: PASSWORD });
   await waitLong();
   expect(gate.isOpen).toBe(false);
   parts.store.apply(encodeCommand(enable), 0);
@@ -201,10 +206,63 @@ test("with --root-password, a node without a quorum never serves unauthenticated
 });
 
 test("a node that cannot apply --root-password reports the reason", async () => {
-  const { gate, parts, catchUp } = start({ peers: "voting", rootPassword: "secret" });
+  const { gate, parts, catchUp } = start({ peers: "voting", flags: PASSWORD });
   const refusal = new ServiceError("NO_SPACE", "the quota is used up");
   parts.service.users = { enable: () => Promise.reject(refusal) };
   catchUp();
   await waitLong();
   expect(() => gate.open()).toThrow("--root-password to take effect: the quota is used up");
+});
+
+describe.each(["voting", "down"])("beyond loopback, with peers that are %s", (peers) => {
+  /** With a quorum, the node catches up. Without one, it has only its own state. */
+  async function started(flags, commands = []) {
+    const node = start({ peers, flags: { ...TLS_ALONE, ...flags } });
+    const apply = (command) => node.parts.store.apply(encodeCommand(command), 0);
+    for (const command of commands) apply(command);
+    if (peers === "voting") node.catchUp();
+    await waitLong();
+    return { ...node, apply };
+  }
+
+  test.each([{}, { "trusted-ca-file": "ca" }, { "client-listen": "127.0.0.1:1,10.0.0.1:2" }])(
+    "TLS with %j serves no client, and the error names the remedies",
+    async (flags) => {
+      const { gate, logError } = await started(flags);
+      const remedies = /--insecure.*--client-cert-auth.*--root-password.*at once/;
+      expect(() => gate.open()).toThrow(remedies);
+      expect(logError.mock.calls).toEqual([[expect.stringMatching(remedies)]]);
+    },
+  );
+
+  test.each([
+    [{ insecure: "true" }, []],
+    [{ "trusted-ca-file": "ca", "client-cert-auth": "true" }, []],
+    [{ "client-listen": "127.0.0.1:4001" }, []],
+    [{}, [enable]],
+  ])("TLS with %j serves clients after the commands %j", async (flags, commands) => {
+    const { gate, logError } = await started(flags, commands);
+    expect(gate.isOpen).toBe(true);
+    expect(logError).not.toHaveBeenCalled();
+  });
+
+  test("a node opens when authentication is enabled, and stays open without it", async () => {
+    const { gate, apply, catchUp } = await started({});
+    apply(enable);
+    await waitLong();
+    expect(gate.isOpen).toBe(true);
+    apply(disable);
+    if (peers === "down") catchUp();
+    await waitLong();
+    expect(gate.isOpen).toBe(true);
+  });
+});
+
+test("a node that waits for authentication does not open in the middle of its log", async () => {
+  const { gate, core, parts } = start({ flags: TLS_ALONE });
+  await waitLong();
+  parts.store.apply(encodeCommand(enable), 0);
+  core.log.entryAt = () => ({ kind: "command", data: encodeCommand(disable) });
+  await waitLong();
+  expect(gate.isOpen).toBe(false);
 });

@@ -3,7 +3,12 @@
  * exactly etcd's (`api/v3rpc/rpctypes/error.go` in etcd 3.7).
  */
 import { Code, RpcError } from "../../net/grpc/status.ts";
-import { type ErrorCode, ServiceError, SignInTimeoutError } from "../../net/request/errors.ts";
+import {
+  type ErrorCode,
+  NeedsOperatorError,
+  ServiceError,
+  SignInTimeoutError,
+} from "../../net/request/errors.ts";
 import { isOverPrefixQuota } from "../../service/refusals.ts";
 
 const ERRORS = {
@@ -137,6 +142,8 @@ export function asRpcError(error: unknown): RpcError | null {
   if (isOverPrefixQuota(error)) return new RpcError(Code.resourceExhausted, error.message);
   // etcd's Go client ends its watches if a sign-in fails with one of etcd's own messages.
   if (error instanceof SignInTimeoutError) return new RpcError(Code.unavailable, error.message);
+  // etcd's "server stopped" has the same code, but would hide the remedy.
+  if (error instanceof NeedsOperatorError) return new RpcError(Code.unavailable, error.message);
   const known = BY_SERVICE_CODE[error.code];
   if (known !== undefined) return etcdError(known);
   if (error.code === "IMPORT_IN_PROGRESS") return new RpcError(Code.unavailable, error.message);

@@ -154,6 +154,13 @@ export class NotLeaderError extends ServiceError {
   }
 }
 
+/** The node will not become ready by itself. The message tells the operator what to do. */
+export class NeedsOperatorError extends ServiceError {
+  constructor(message: string) {
+    super("NOT_READY", message);
+  }
+}
+
 /** A password has waited too long for its check. */
 export class SignInTimeoutError extends ServiceError {
   constructor() {

@@ -74,6 +74,6 @@ export const commonTls = {
     "Also accept connections without TLS, while a cluster migrates to TLS.",
   ),
   insecure: booleanSwitch(
-    "Allow listening without TLS on addresses that other machines can reach.",
+    "Let other machines connect without TLS, or without certificates and authentication.",
   ),
 } as const satisfies SettingsTable;
