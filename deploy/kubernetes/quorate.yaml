@@ -1,5 +1,7 @@
 # A three-node Quorate cluster for any namespace. See docs/KUBERNETES.md.
 # Clients in the cluster reach them at http://quorate:4001, or http://quorate.<namespace>.svc:4001.
+# The pods start once the password of root is in a secret:
+#   kubectl create secret generic quorate-root --from-literal password=…
 apiVersion: v1
 kind: Service
 metadata:
@@ -122,8 +124,12 @@ spec:
               value: "[::]:4001"
             - name: QUORATE_PEER_LISTEN
               value: "[::]:5001"
-            # Any pod that can reach the ports has full access. With certificates from a secret,
-            # remove this: see docs/SECURITY.md.
+            # Enables authentication before the first client is served.
+            - name: QUORATE_ROOT_PASSWORD
+              valueFrom:
+                secretKeyRef: { name: quorate-root, key: password }
+            # Allows ports without TLS. With certificates from a secret, remove this: see
+            # docs/SECURITY.md.
             - name: QUORATE_INSECURE
               value: "true"
             - name: QUORATE_INITIAL_CLUSTER

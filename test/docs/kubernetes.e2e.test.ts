@@ -56,7 +56,7 @@ test.each(["ingress", "specs", "issuers", "pods"])(
 /** Runs the renewal's commands up to Kubernetes, and returns the arguments of each `roll_out`. */
 async function renewalStages(folder: string): Promise<string[][]> {
   symlinkSync(join(import.meta.dirname, "../../deploy"), join(folder, "deploy"));
-  writeFileSync(join(folder, "values.yaml"), "tls: { enabled: true }");
+  writeFileSync(join(folder, "values.yaml"), blocksOf(sectionOf(page, "On Kubernetes"), "yaml")[0]);
   const chart = await bash("helm template kv deploy/helm/quorate -f values.yaml", folder);
   const secret = parseAllDocuments(chart).find((each) => each.get("kind") === "Secret");
   for (const [name, data] of Object.entries(secret.toJS().data))

@@ -34,8 +34,11 @@ function helm(args, values = {}) {
   return spawnSync("helm", [...args, "--values", "-"], { input, encoding: "utf8" });
 }
 
-const template = (values, args = [CHART]) =>
-  helm(["template", "kv", ...args, "--namespace", "shop"], values);
+/** Values without `auth` or `insecure` get `insecure: true`, so that the chart accepts them. */
+function template(values, args = [CHART]) {
+  const consent = "auth" in values || "quorate" in values ? {} : { insecure: true };
+  return helm(["template", "kv", ...args, "--namespace", "shop"], { ...consent, ...values });
+}
 
 /** Returns a function that finds a rendered object by its kind and name. */
 function render(values, args) {
@@ -62,7 +65,7 @@ function environmentOf(find, pod) {
 const decode = (base64) => Buffer.from(base64, "base64").toString();
 
 describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
-  test.each([{}, EVERYTHING])("passes helm lint with values %#", (values) => {
+  test.each([{ insecure: true }, EVERYTHING])("passes helm lint with values %#", (values) => {
     const { status, stdout } = helm(["lint", "--strict", CHART], values);
     expect(status, stdout).toBe(0);
   });
@@ -70,6 +73,48 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
   test("has the version of the server", () => {
     const chart = parse(spawnSync("helm", ["show", "chart", CHART], { encoding: "utf8" }).stdout);
     expect(chart).toMatchObject({ version: about.version, appVersion: about.version });
+  });
+
+  const tls = { enabled: true };
+  const certificates = { "client-cert-auth": true, "trusted-ca-file": "/tls/ca.crt" };
+  const variable = (value) => [{ name: "QUORATE_CLIENT_CERT_AUTH", value }];
+
+  test.each([
+    {},
+    { tls },
+    { tls, settings: { ...certificates, "client-cert-auth": "false" } },
+    { tls, extraEnv: variable("false") },
+    { settings: certificates },
+  ])("refuses to install or upgrade an open cluster with %j", (values) => {
+    for (const args of [[CHART], [CHART, "--is-upgrade"]]) {
+      const { status, stderr } = template({ auth: {}, ...values }, args);
+      expect(status).toBe(1);
+      expect(stderr).toMatch(/insecure=true.*auth\.rootPassword.*client-cert-auth.*at once/s);
+    }
+  });
+
+  test.each([
+    [{ tls, insecure: true }, { insecure: true }],
+    [{ auth: { rootPassword: "a" } }, { rootPassword: "a" }],
+    [
+      { tls, settings: certificates },
+      { insecure: false, clientCertAuth: true },
+    ],
+    [
+      { tls, settings: { "trusted-ca-file": "/tls/ca.crt" }, extraEnv: variable("true") },
+      { insecure: false, clientCertAuth: true },
+    ],
+  ])("accepts %j", (values, expected) => {
+    const find = render({ auth: {}, ...values });
+    expect(configWith({}, environmentOf(find, "kv-quorate-0"))).toMatchObject(expected);
+  });
+
+  test("accepts a root password from an existing secret", () => {
+    const find = render({ auth: { existingSecret: "mine" } });
+    expect(find("StatefulSet").spec.template.spec.containers[0].env).toContainEqual({
+      name: "QUORATE_ROOT_PASSWORD",
+      valueFrom: { secretKeyRef: { name: "mine", key: "password" } },
+    });
   });
 
   test("by default bootstraps a three-node cluster that serves clients on port 2379", () => {
@@ -140,6 +185,7 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
     const defaults = parse(readFileSync(join(CHART, "values.yaml"), "utf8"));
     for (const key of missing) delete defaults[key];
     delete defaults.image.digest;
+    delete defaults.insecure;
     writeFileSync(join(folder, "values.yaml"), JSON.stringify(defaults));
     for (const values of [{}, EVERYTHING]) {
       const reused = render(values, [folder, "--is-upgrade"]);
@@ -229,7 +275,9 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
     const dependencies = [dependency, { ...dependency, alias: "locks" }];
     const chart = { apiVersion: "v2", name: "app", version: "1.0.0", dependencies };
     writeFileSync(join(parent, "Chart.yaml"), JSON.stringify(chart));
-    const find = render({ quorate: { enabled: true } }, [parent]);
+    const find = render({ quorate: { enabled: true, insecure: true }, locks: { insecure: true } }, [
+      parent,
+    ]);
     const selectorOf = (name) => find("Service", name).spec.selector;
     expect(selectorOf("kv-locks")).not.toEqual(selectorOf("kv-quorate"));
   });

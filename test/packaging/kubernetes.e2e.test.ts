@@ -60,3 +60,12 @@ test("every probe uses an existing route", () => {
   expect(asked).toEqual(["/livez", "/readyz", "/livez"]);
   expect(Object.keys(openapi.paths)).toEqual(expect.arrayContaining(asked));
 });
+
+test("the pods start only with a root password from a secret", () => {
+  const objects = parseAllDocuments(text).map((document) => document.toJS());
+  const { containers } = objects.find(({ kind }) => kind === "StatefulSet").spec.template.spec;
+  expect(containers[0].env).toContainEqual({
+    name: "QUORATE_ROOT_PASSWORD",
+    valueFrom: { secretKeyRef: { name: "quorate-root", key: "password" } },
+  });
+});

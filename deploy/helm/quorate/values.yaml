@@ -47,6 +47,11 @@ auth:
   existingSecret: ""
   existingSecretPasswordKey: password
 
+# The chart needs auth.rootPassword, auth.existingSecret or client certificates
+# (tls.enabled, settings.client-cert-auth and settings.trusted-ca-file), unless this is true.
+# Without any of them, every pod that can reach the service can read and change everything.
+insecure: false
+
 backup:
   # Either s3://bucket/prefix, or the name of a ReadWriteMany claim.
   to: ""

@@ -37,6 +37,19 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- .Values.serviceAccount.name | default (ternary (include "quorate.name" .) "" .Values.serviceAccount.create) -}}
 {{- end -}}
 
+{{/* Not empty if every client needs a certificate. */}}
+{{- define "quorate.requiresCertificates" -}}
+{{- $value := get (default dict .Values.settings) "client-cert-auth" -}}
+{{- range .Values.extraEnv -}}
+{{- if eq .name "QUORATE_CLIENT_CERT_AUTH" -}}
+{{- $value = .value -}}
+{{- end -}}
+{{- end -}}
+{{- if and .Values.tls.enabled (has (toString $value | lower) (list "true" "t" "yes" "y" "on" "1")) -}}
+true
+{{- end -}}
+{{- end -}}
+
 {{/* The settings of a node as YAML, by flag. Kubernetes expands $(QUORATE_NAME). */}}
 {{- define "quorate.settings" -}}
 {{- $name := include "quorate.name" . -}}
@@ -58,7 +71,9 @@ key-file: /tls/tls.key
 peer-cert-file: /tls/tls.crt
 peer-key-file: /tls/tls.key
 peer-trusted-ca-file: /tls/ca.crt
-{{- else }}
+{{- end }}
+{{- /* A node needs this to listen without TLS, even if it has a root password. */}}
+{{- if or .Values.insecure (not .Values.tls.enabled) }}
 insecure: "true"
 {{- end }}
 {{- with .Values.backup }}

@@ -1,4 +1,4 @@
-{{- /* Refuses values that contradict each other, and changes that would lose data. */ -}}
+{{- /* Refuses an open cluster, contradictory values, and changes that would lose data. */ -}}
 {{- include "quorate.addMissingValues" . -}}
 {{- $name := include "quorate.name" . -}}
 
@@ -7,6 +7,10 @@
 {{- end -}}
 {{- if and .Values.auth.rootPassword .Values.auth.existingSecret -}}
 {{- fail "set either auth.rootPassword or auth.existingSecret" -}}
+{{- end -}}
+{{- $isProtected := or .Values.auth.rootPassword .Values.auth.existingSecret (include "quorate.requiresCertificates" .) -}}
+{{- if not (or $isProtected .Values.insecure) -}}
+{{- fail "every pod could read and change everything, even with TLS. To keep serving clients without credentials, set insecure=true. To protect the cluster, set auth.rootPassword or auth.existingSecret, or require client certificates with tls.enabled, settings.client-cert-auth and settings.trusted-ca-file. Both protections refuse clients without credentials at once" -}}
 {{- end -}}
 {{- with .Values.backup -}}
 {{- if and .to .existingClaim -}}
