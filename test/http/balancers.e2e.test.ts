@@ -1,6 +1,7 @@
 /** Real proxies in front of a real node, with the examples in deploy/proxy. */
 import { once } from "node:events";
 import { createServer } from "node:http";
+import { Agent, request } from "undici";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import type { Lab } from "../service/lab.ts";
@@ -80,3 +81,25 @@ test.skipIf(isProxyMissing("nginx"))(
     expect(opened).toBe(5);
   },
 );
+
+describe.each(["nginx", "haproxy"] as const)("the example for %s", (name) => {
+  /** The examples admit 127.0.0.1, so another loopback address stands for another machine. */
+  async function statusFromElsewhere(url: string): Promise<number> {
+    const dispatcher = new Agent({ localAddress: "127.0.0.2" });
+    const { statusCode } = await request(url, { dispatcher, method: "HEAD" });
+    await dispatcher.destroy();
+    return statusCode;
+  }
+
+  test.skipIf(isProxyMissing(name))("refuses other machines on every route", async () => {
+    await using proxy = await startProxy(name, nodes);
+    for (const path of ["/keys/a/", "/v1/watch", "/v3/kv/range", "/n1/keys/a/"]) {
+      expect(await statusFromElsewhere(proxy.url + path), path).toBe(403);
+    }
+  });
+
+  test.skipIf(isProxyMissing(name))("admits the addresses in its marked line", async () => {
+    await using proxy = await startProxy(name, nodes, undefined, "127.0.0.0/8");
+    expect(await statusFromElsewhere(`${proxy.url}/keys/a/`)).toBe(200);
+  });
+});

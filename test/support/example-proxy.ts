@@ -47,11 +47,13 @@ export async function startProxy(
   name: ProxyName,
   nodes: readonly string[],
   responseTimeout = "75s",
+  admitted = "127.0.0.1",
 ): Promise<ExampleProxy> {
   const address = `127.0.0.1:${(await freePorts(1))[0]}`;
   const text = readFileSync(join(EXAMPLES, PROXIES[name].example), "utf8")
     .replace(/10\.0\.0\.(\d):4001/g, (_, number) => new URL(nodes[number - 1] ?? "").host)
     .replace(/(?<=(read_timeout|timeout server) )75s/, responseTimeout)
+    .replace(/127\.0\.0\.1(?=.*# EDIT)/, admitted)
     .replace("listen 443 ssl", `listen ${address}`)
     .replace(/ssl_certificate.*;/g, "")
     .replace(/bind :443.*/, `bind ${address}`);
