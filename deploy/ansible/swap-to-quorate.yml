@@ -19,9 +19,17 @@
       register: snap
       failed_when: not snap.stat.exists
 
+    # The module `stat` would fail where member/snap is a file, as Quorate 0.12.0 left it.
+    - name: Check whether etcd's database is still in place
+      ansible.builtin.command: test -f {{ (etcd_data_dir ~ '/member/snap/db') | quote }}
+      register: database
+      changed_when: false
+      failed_when: database.rc > 1
+      check_mode: false
+
     - name: Skip members that are already swapped
       ansible.builtin.meta: end_host
-      when: not snap.stat.isdir
+      when: database.rc != 0
 
     # Ansible's `environment` would show a password in `ps`, in sudo's log and with -vvv.
     - name: Store the variables of etcdctl

@@ -8,6 +8,7 @@ import {
   retireEtcdData,
 } from "../../src/server/bootstrap/directory/member-directory.ts";
 import { CliFixture } from "../cli/fixture.ts";
+import { toLayout2 } from "../server/bootstrap/member-dirs.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { blocksOf, sectionOf, stepsOf, textOf } from "./manual.ts";
 
@@ -42,13 +43,9 @@ describe("the check of scripts", () => {
 
   test.for([
     "[ -f $DATA_DIR/member/snap/db ]",
-    '[ -d "$DATA_DIR/member"/snap ]',
-    "[ -d $DATA_DIR/member/wal ]",
-    "[ -s $MEMBER/snap/db ]",
-    "[ -d $MEMBER/wal ]",
+    "[ -f $MEMBER/snap/db ]",
     "ls $MEMBER/*/*.wal",
-    "[ -d $MEMBER/snap ]",
-    "cd $DATA_DIR/member && [ -d wal ]",
+    "cd $DATA_DIR/member && ls wal/*",
   ])("finds %s, which takes a swapped member for empty", (line) => {
     expect(resultsOf(line)).toEqual([false, true, false]);
     const machine = folderWith({
@@ -62,6 +59,14 @@ describe("the check of scripts", () => {
     const cluster = folderWith({ objects: `data:\n  init.sh: |\n    ${line}\n` });
     const script = ["kubectl() { cat objects; }", searchHere, searchNamespace].join("\n");
     expect(sh(cluster, script).stdout.trim()).toBe(line);
+  });
+
+  test.for([
+    '[ -d "$DATA_DIR/member"/snap ]',
+    "[ -d $DATA_DIR/member/wal ]",
+    "[ -e $MEMBER/snap/db ]",
+  ])("need not find %s, which sees the data of a swapped member", (line) => {
+    expect(resultsOf(line)).toEqual([false, true, true]);
   });
 
   test("offers a test that finds the data of both programs", () => {
@@ -78,6 +83,20 @@ describe("the check of scripts", () => {
     expect(sh(folder, `DATA_DIR=.; ${hasData}`).status).toBe(0);
   });
 });
+
+test.for(["docs/ETCD.md", "deploy/debian/etcd/prerm", "deploy/ansible/swap-to-quorate.yml"])(
+  "%s recognizes a swapped member by a test that holds in layouts 2 and 3",
+  (file) => {
+    expect(textOf(file)).toMatch(/test -f .*member\/snap\/db/);
+    const folder = folderWith({ "member/snap/db": "data", "member/wal/0-0.wal": "log" });
+    const isIntact = () => sh(folder, "test -f member/snap/db").status === 0;
+    expect(isIntact()).toBe(true);
+    retireEtcdData(memberPathsOf(folder));
+    expect(isIntact()).toBe(false);
+    toLayout2(folder);
+    expect(isIntact()).toBe(false);
+  },
+);
 
 test("the guide shows the drop-in of the package", () => {
   expect(blocksOf(GUIDE, "ini")).toEqual([DROP_IN.replace(/^#.*\n/gm, "").trim()]);

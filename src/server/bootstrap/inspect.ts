@@ -31,6 +31,7 @@ import { type Action, decide, type NodeFacts } from "./diagnosis/decision.ts";
 import { checkDirectory } from "./diagnosis/report.ts";
 import { nodeDirectoryOf } from "./directory/data-directory.ts";
 import { classifyNodeFiles } from "./directory/file-names.ts";
+import { isFile } from "./directory/member-directory.ts";
 
 /** A snapshot file without damage, and the revisions that it covers. */
 interface InspectedSnapshot extends SnapshotFile {
@@ -152,7 +153,7 @@ function checkFiles(disk: ReadableDisk): CheckedFiles {
 
 /** Recognizes etcd's data directory, and its `member` directory. */
 function etcdHintFor(path: string): string {
-  if (!["member/snap/db", "snap/db"].some((file) => existsSync(join(path, file)))) return "";
+  if (!["member/snap/db", "snap/db"].some((file) => isFile(join(path, file)))) return "";
   return ", but etcd's: run etcdctl snapshot save etcd.db, and then quorate inspect etcd.db";
 }
 

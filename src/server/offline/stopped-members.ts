@@ -22,7 +22,7 @@ import { decide } from "../bootstrap/diagnosis/decision.ts";
 import { isLater, readDirectory } from "../bootstrap/diagnosis/report.ts";
 import { checkIsDirectory } from "../bootstrap/inspect.ts";
 import { nodeDirectoryOf, unfinishedSwapError } from "../bootstrap/directory/data-directory.ts";
-import { isDirectory, memberPathsOf } from "../bootstrap/directory/member-directory.ts";
+import { hasEtcdFolder, memberPathsOf } from "../bootstrap/directory/member-directory.ts";
 import { isSwapUnfinished } from "../bootstrap/swap/status.ts";
 import { withLockedDisk } from "../bootstrap/offline-disk.ts";
 import { isRecovering } from "../../core/raft/recovering.ts";
@@ -117,7 +117,7 @@ function withMember<Result>(dataDir: string, read: (opened: OpenMember) => Resul
   checkIsDirectory(dataDir);
   const directory = nodeDirectoryOf(dataDir);
   const [paths, files] = [memberPathsOf(dataDir), new ReadOnlyNodeDisk(directory)];
-  const hasOnlyEtcd = isDirectory(paths.snap) && !files.list().includes(IDENTITY_FILE);
+  const hasOnlyEtcd = hasEtcdFolder(paths) && !files.list().includes(IDENTITY_FILE);
   // This comes before the lock, so that a waiting member need not be stopped to get the advice.
   if (hasOnlyEtcd || isSwapUnfinished(files)) throw unfinishedSwapError(paths);
   return withLockedDisk(directory, async (disk) => {

@@ -41,6 +41,7 @@ describe("retiring etcd's data directory", () => {
         expect(etcdFiles(isBlocked ? paths.retired : paths.etcd)).toEqual(etcdFiles(original.etcd));
         expect(hashesIn(paths.quorate, NODE_FILES)).toEqual(hashesIn(original.quorate, NODE_FILES));
         expect(existsSync(paths.walBlocker)).toBe(false);
+        if (isBlocked) expectGuard(paths.dataDir);
       }
       expect(actions.join()).toMatch(/^(convert,)+(open,){8,}open$/);
     },

@@ -77,7 +77,7 @@ describe("quorate serve", () => {
 
 describe("quorate etcd", () => {
   test.for([false, true])(
-    "writes the guard file for a new member, and warns about foreign files",
+    "writes the guard for a new member, and warns about foreign files",
     async (joins) => {
       const [dataDir, warnings] = [temporaryFolder(), []];
       create(dataDir, "config");
@@ -100,12 +100,12 @@ describe("quorate etcd", () => {
     expect((await prepare(dataDir)).action).toBe("convert");
   });
 
-  test("recreates a deleted guard file, but fails if etcd's data has replaced it", async () => {
+  test("recreates a deleted guard, but fails if etcd's data has replaced it", async () => {
     const dataDir = await migratedDirectory();
-    rmSync(join(dataDir, "member/snap"));
+    rmSync(join(dataDir, "member/snap"), { recursive: true });
     expect((await prepare(dataDir)).action).toBe("open");
     expectGuard(dataDir);
-    rmSync(join(dataDir, "member/snap"));
+    rmSync(join(dataDir, "member/snap"), { recursive: true });
     etcd.unpack("restored", dataDir);
     await expect(prepare(dataDir)).rejects.toThrow("has data of both etcd and Quorate");
     const keepsQuorate = copyOf(dataDir);
@@ -117,7 +117,7 @@ describe("quorate etcd", () => {
 
   test("refuses a directory layout from a newer version", async () => {
     const dataDir = await migratedDirectory();
-    create(dataDir, "member/quorate/layout.json", '{"version":3}');
+    create(dataDir, "member/quorate/layout.json", '{"version":4}');
     await expect(prepare(dataDir)).rejects.toThrow("newer version");
     expect(() => inspect(dataDir)).toThrow("newer version");
   });

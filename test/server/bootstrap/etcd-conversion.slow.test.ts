@@ -1,7 +1,15 @@
 /** Conversion of data directories written by real etcd. */
 import { spawnSync } from "node:child_process";
 import { hash } from "node:crypto";
-import { closeSync, existsSync, globSync, openSync, readFileSync, writeFileSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  globSync,
+  openSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { hasFlock } from "../../support/platform.ts";
@@ -119,7 +127,7 @@ test.for(["prepared", "retired"])(
     writeFileSync(join(it.dataDir, "member_id"), "of an installer");
     await expect(it.convert(abortsAt(it, stage))).rejects.toThrow("stopped");
     expect(readIdentity(it.disk)).toBeNull();
-    expect(existsSync(it.database)).toBe(stage === "prepared");
+    expect(statSync(it.database).isFile()).toBe(stage === "prepared");
     const { plan } = readStatus(it.disk);
     const config = { dataDir: it.dataDir, walDir: null, convertsEtcdData: true, join: [] };
     const prepare = () =>

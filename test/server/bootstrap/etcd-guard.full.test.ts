@@ -4,12 +4,21 @@ import { cpSync, existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import {
+  isFile,
   memberPathsOf,
   retireEtcdData,
 } from "../../../src/server/bootstrap/directory/member-directory.ts";
 import { PROGRAM } from "../../cli/run.ts";
 import { keysAt, Members } from "../../etcd/files/members.ts";
-import { crashAfter, hashesIn, prepare, restoreInto } from "./member-dirs.ts";
+import {
+  crashAfter,
+  downgradeCommand,
+  hashesIn,
+  prepare,
+  restoreInto,
+  toLayout2,
+  treeOf,
+} from "./member-dirs.ts";
 
 const hasEtcd = spawnSync("etcd", ["--version"]).status === 0;
 
@@ -40,10 +49,39 @@ describe.skipIf(!hasEtcd).for([false, true])("with --wal-dir: %s", (hasWalDir) =
     const { members, quorate, expectEtcdToFail } = await loneMember(hasWalDir);
     await (await members.startAll(quorate)).put("a", "1");
     await members.stop(0);
-    const before = hashesIn(members.folder);
+    const before = treeOf(members.folder);
     await expectEtcdToFail();
-    expect(hashesIn(members.folder)).toEqual(before);
+    expect(treeOf(members.folder)).toEqual(before);
     expect(await keysAt(await members.startAll(quorate))).toHaveLength(1);
+  });
+
+  test("etcd fails to start at every step between layouts 2 and 3, and changes nothing", {
+    timeout: 300_000,
+  }, async () => {
+    const { members, walDir, etcd, quorate, expectEtcdToFail } = await loneMember(hasWalDir);
+    const dataDir = members.dataDir(0);
+    await (await members.startAll(etcd)).put("a", "old");
+    await members.stop(0);
+    await (await members.startAll(quorate)).put("b", "new");
+    await members.stop(0);
+    const expectRefusal = async () => {
+      const before = treeOf(members.folder);
+      await expectEtcdToFail();
+      expect(treeOf(members.folder)).toEqual(before);
+      expect((await prepare(dataDir, { walDir })).action).toBe("open");
+    };
+    for (let count = 0, hasCrashed = true; hasCrashed; count++) {
+      toLayout2(dataDir);
+      hasCrashed = await crashAfter(count, (files) => prepare(dataDir, { walDir, files }));
+      await expectRefusal();
+    }
+    for (let count = 0, isComplete = false; !isComplete; count++) {
+      const downgrade = downgradeCommand(count);
+      ({ isComplete } = downgrade);
+      expect(spawnSync("sh", ["-c", downgrade.command], { cwd: dataDir }).status).toBe(0);
+      await expectRefusal();
+    }
+    expect(await keysAt(await members.startAll(quorate))).toHaveLength(2);
   });
 
   test("after a crash while its directory is retired, etcd has all its data or cannot start", {
@@ -64,7 +102,7 @@ describe.skipIf(!hasEtcd).for([false, true])("with --wal-dir: %s", (hasWalDir) =
       await restoreInto(paths.quorate);
       hasCrashed = await crashAfter(count, (files) => retireEtcdData(paths, { files }));
       if (existsSync(paths.walBlocker) || existsSync(paths.layoutFile)) {
-        const isMoved = !existsSync(paths.etcd.database);
+        const isMoved = !isFile(paths.etcd.database);
         await expectEtcdToFail();
         expect((await prepare(paths.dataDir, { walDir })).action).toBe("open");
         // etcd opens its database before its log, and that may rewrite the file.

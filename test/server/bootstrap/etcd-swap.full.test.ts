@@ -1,6 +1,6 @@
 /** Replaces the members of a real etcd cluster in difficult orders. Needs `etcd` on the PATH. */
 import { execFileSync, spawnSync } from "node:child_process";
-import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { GIVE_UP, SWAP_ADVICE } from "../../../src/server/bootstrap/swap/advice.ts";
@@ -187,7 +187,7 @@ describe.skipIf(version === "")("replacing real etcd", { timeout: 240_000 }, () 
     await Promise.race([0, 1].map((at) => members.exited(at)));
     await stopAll(members);
     expect(members.logs.join()).toContain("contradicts this member's");
-    expect(existsSync(join(members.dataDir(0), "member/snap/db"))).toBe(true);
+    expect(statSync(join(members.dataDir(0), "member/snap/db")).isFile()).toBe(true);
 
     for (const at of [0, 2]) restore(at, files[1]);
     await members.startAll(QUORATE);

@@ -4,10 +4,12 @@
 import { hash } from "node:crypto";
 import {
   cpSync,
+  existsSync,
   globSync,
   mkdirSync,
   readFileSync,
   renameSync,
+  rmSync,
   statSync,
   symlinkSync,
   writeFileSync,
@@ -21,6 +23,7 @@ import {
 } from "../../../src/server/bootstrap/directory/durable-files.ts";
 import { memberPathsOf } from "../../../src/server/bootstrap/directory/member-directory.ts";
 import { restore } from "../../../src/server/offline/restore.ts";
+import { blocksOf, sectionOf, textOf } from "../../docs/manual.ts";
 import { fixtureOf } from "../../etcd/files/fixtures.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
@@ -106,8 +109,39 @@ export function copyOf(path: string): string {
   return copy;
 }
 
+/** Asserts that the directory has layout 3, and no leftover of a change of the layout. */
 export function expectGuard(dataDir: string): void {
-  expect(() => readFileSync(join(dataDir, "member/snap/db"))).toThrow("ENOTDIR");
+  for (const path of ["member/snap/db", "member/wal"]) {
+    expect(statSync(join(dataDir, path)).isDirectory(), path).toBe(true);
+  }
+  expect(readFileSync(join(dataDir, "member/snap/db/README"), "utf8")).toContain("runs Quorate");
+  expect(readFileSync(join(dataDir, "member/quorate/layout.json"), "utf8")).toBe('{"version":3}\n');
+  expect(existsSync(join(dataDir, "proxy"))).toBe(false);
+}
+
+/** Gives a directory the layout that versions 0.3.0 to 0.12.0 wrote. */
+export function toLayout2(dataDir: string): string {
+  for (const name of ["snap", "wal"]) rmSync(join(dataDir, "member", name), { recursive: true });
+  create(dataDir, "member/snap", "This member runs Quorate.\n");
+  create(dataDir, "member/quorate/layout.json", '{"version":2}\n');
+  return dataDir;
+}
+
+/** The hashes of all files, and the names of all directories. */
+export function treeOf(cwd: string) {
+  return { paths: globSync("**", { cwd }).toSorted(), hashes: hashesIn(cwd) };
+}
+
+/**
+ * The manual's command for a downgrade. It stops after `count` of its steps, as in a crash.
+ */
+export function downgradeCommand(count = Infinity) {
+  const section = sectionOf(textOf("docs/UPGRADING.md"), "Prepare the directory of `quorate etcd`");
+  const [block] = blocksOf(section, "sh");
+  const [before, script, after] = block.split(/(?<=-exc )'\n|\n *'(?=\n)/);
+  const steps = script.split("\n");
+  const command = [before, `\n${steps.slice(0, count).join("\n")}\n`, after].join("'");
+  return { command, isComplete: count >= steps.length };
 }
 
 /** Creates a member with etcd's data and a completed initial state, ready to retire etcd. */

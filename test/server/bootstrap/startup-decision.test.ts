@@ -19,7 +19,7 @@ const COMMANDS = {
   etcd: { convertsEtcdData: true, joins: false },
   "etcd existing": { convertsEtcdData: true, joins: true },
 };
-const guarded = { member: "none", layout: 2, etcd: "retired" } as const;
+const guarded = { member: "none", layout: 3, etcd: "retired" } as const;
 const running = { ...guarded, member: "complete" } as const;
 const converted = { top: "complete", etcd: "data" } as const;
 
@@ -38,7 +38,7 @@ const TABLE: [keyof typeof COMMANDS, Partial<DirectoryContents>, string][] = [
   ["serve", { ...converted, oldConversion: "unchanged" }, "repair migrate"],
   ["serve", { ...running, top: "migrating" }, "repair migrate"],
 
-  // For a new member, the guard file is written first.
+  // For a new member, the guard is written first.
   ["etcd", {}, "repair retire-etcd"],
   ["etcd", { member: "none" }, "repair retire-etcd"],
   ["etcd", guarded, "create member"],
@@ -48,7 +48,10 @@ const TABLE: [keyof typeof COMMANDS, Partial<DirectoryContents>, string][] = [
   ["etcd", running, "open member"],
   ["etcd existing", running, "open member"],
   ["etcd", { ...guarded, member: "no-identity" }, "refuse no-identity"],
-  ["etcd", { ...running, layout: 3 }, "refuse newer-layout"],
+  ["etcd", { ...running, layout: 4 }, "refuse newer-layout"],
+  ["etcd", { ...running, layout: 2 }, "repair update-layout"],
+  ["serve", { ...running, layout: 2 }, "repair update-layout"],
+  ["etcd", { ...running, isGuardIncomplete: true }, "repair update-layout"],
   ["etcd", { ...running, etcd: "none" }, "repair retire-etcd"],
   ["etcd", { ...running, layout: null }, "repair retire-etcd"],
   ["etcd", { ...running, etcd: "data" }, "refuse etcd-beside-member"],
@@ -90,7 +93,7 @@ function everyDirectory(): DirectoryContents[] {
   const choices = {
     top: [...files, "migrating", "abandoned"],
     member: [...files, null],
-    layout: [null, 2, 3],
+    layout: [null, 2, 3, 4],
     etcd: ["none", "data", "log-only", "retiring", "retired"],
     oldConversion: [null, "unfinished", "unchanged", "restored", "changed"],
   };
@@ -100,7 +103,7 @@ function everyDirectory(): DirectoryContents[] {
   );
 }
 
-test("quorate etcd never starts without the guard file, and never ignores existing data", () => {
+test("quorate etcd never starts without the guard, and never ignores existing data", () => {
   for (const settings of [COMMANDS.etcd, COMMANDS["etcd existing"]]) {
     const starts = everyDirectory().flatMap((contents) => {
       const decision = decideStartup(contents, settings);
@@ -108,7 +111,7 @@ test("quorate etcd never starts without the guard file, and never ignores existi
     });
     expect(starts.length).toBeGreaterThan(1);
     for (const start of starts) {
-      expect(start).toMatchObject({ location: "member", top: "none", layout: 2, etcd: "retired" });
+      expect(start).toMatchObject({ location: "member", top: "none", layout: 3, etcd: "retired" });
       expect(start.action === "open").toBe(start.member === "complete");
       expect(start.member).not.toBe("no-identity");
     }

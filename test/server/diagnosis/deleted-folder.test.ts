@@ -12,7 +12,7 @@ describe.each([
   ["member/quorate", /^quorate$/],
   ["the files in member/quorate", /^quorate\//],
   ["all files in member/quorate but layout.json", /^quorate\/(?!layout)/],
-  ["member/quorate and the guard file", /^(quorate|snap)$/],
+  ["member/quorate and the guard", /^(quorate|snap)$/],
   ["member/quorate and member/etcd", /^(quorate|etcd)$/],
 ])("without %s", (what, deleted) => {
   async function directory() {

@@ -8,8 +8,10 @@ import { ReadOnlyNodeDisk } from "../../../core/storage/disk.nodejs.ts";
 import { StorageError } from "../../../core/storage/storage-error.ts";
 import { findForeignData } from "./foreign-data.ts";
 import {
-  hasEtcdGuardFile,
+  hasEtcdFolder,
+  hasEtcdGuard,
   isDirectory,
+  isGuardComplete,
   isRetirementInProgress,
   type MemberPaths,
   listDirectory,
@@ -44,6 +46,7 @@ export async function describeDirectory(
     member,
     layout: readLayoutVersion(paths),
     etcd,
+    isGuardIncomplete: etcd === "retired" && !isGuardComplete(paths),
     oldConversion:
       migration === null ? await readLegacyConversion(paths, { ...options, hasEtcdData }) : null,
     isSwapping: member !== null && isSwapUnfinished(new ReadOnlyNodeDisk(paths.quorate)),
@@ -65,9 +68,9 @@ export function isDataDeleted(paths: MemberPaths): boolean {
   const names = listDirectory(paths.quorate);
   const isUsed =
     classifyNodeFiles(names) !== "none" || hasRunIn(names) || names.includes(SWAP_FILE);
-  if (isUsed || isDirectory(paths.snap)) return false;
-  // A new member creates the folder before the guard file.
-  return wasConverted(paths) || (hasEtcdGuardFile(paths) && !isDirectory(paths.quorate));
+  if (isUsed || hasEtcdFolder(paths)) return false;
+  // A new member creates the folder before the guard.
+  return wasConverted(paths) || (hasEtcdGuard(paths) && !isDirectory(paths.quorate));
 }
 
 export function wasConverted({ retired }: MemberPaths): boolean {
@@ -76,7 +79,7 @@ export function wasConverted({ retired }: MemberPaths): boolean {
 
 function etcdDataIn(paths: MemberPaths): DirectoryContents["etcd"] {
   if (isRetirementInProgress(paths)) return "retiring";
-  if (hasEtcdGuardFile(paths)) return "retired";
+  if (hasEtcdGuard(paths)) return "retired";
   const hasLog = listDirectory(paths.etcd.wal).some((name) => name.endsWith(".wal"));
   if (!listDirectory(paths.snap).includes("db")) return hasLog ? "log-only" : "none";
   return hasLog || !isBlank(paths.etcd.database) ? "data" : "none";

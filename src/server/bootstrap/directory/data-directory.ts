@@ -10,6 +10,8 @@ import { describeDirectory, isDataDeleted, readLayoutVersion } from "./contents.
 import { type DurableFiles, durableFiles } from "./durable-files.ts";
 import { shouldJoin } from "../join.ts";
 import {
+  hasEtcdFolder,
+  installGuard,
   isDirectory,
   isRetirementInProgress,
   type MemberPaths,
@@ -112,6 +114,12 @@ async function runRepair(
     switch (repair) {
       case "retire-etcd":
         return inMember(() => retireEtcdData(paths, { files }));
+      case "update-layout":
+        await inMember(() => installGuard(paths, files));
+        return log.info(
+          `changed ${member} to layout ${LAYOUT_VERSION}. Before you go back to version 0.12.0 ` +
+            'or older, see "Downgrade" in docs/UPGRADING.md',
+        );
       case "unblock-etcd":
         return files.remove(paths.walBlocker);
       case "migrate":
@@ -152,7 +160,7 @@ export function nodeDirectoryOf(dataDir: string): string {
 }
 
 export function unfinishedSwapError(paths: MemberPaths): StorageError {
-  const isReversible = isDirectory(paths.snap) && !isRetirementInProgress(paths);
+  const isReversible = hasEtcdFolder(paths) && !isRetirementInProgress(paths);
   const advice = isReversible ? SWAP_ADVICE.reversible : SWAP_ADVICE.retired;
   return new StorageError(`the swap of ${paths.dataDir} from etcd is unfinished. ${advice}`);
 }

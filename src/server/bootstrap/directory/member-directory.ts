@@ -3,13 +3,16 @@
  *
  * ```
  * member/quorate/             the node's files
- * member/quorate/layout.json  the layout version; written once etcd can no longer start
- * member/snap                 the guard: a text file where etcd needs a directory
+ * member/quorate/layout.json  the layout version; written once etcd's data is out of use
+ * member/snap/db/             the guard: a directory where etcd needs its database file
+ * member/wal/                 empty; start scripts look for it, as they do for member/snap
  * member/etcd/                etcd's snap/ and wal/, as they were at the conversion
  * ```
  *
  * While a node moves etcd's files, the directory `ffffffffffffffff-ffffffffffffffff.wal` in etcd's
  * log stops etcd from starting. After a crash, the next start finishes the move.
+ *
+ * In layout 2, the guard was a text file at `member/snap`, and there was no `member/wal`.
  */
 import {
   closeSync,
@@ -36,9 +39,11 @@ const WAL_BLOCKER = "ffffffffffffffff-ffffffffffffffff.wal";
  * The subdirectory for etcd's old WAL segments, if their directory cannot be moved into `member/`.
  */
 const RETIRED_SEGMENTS = "before-quorate";
+/** etcd refuses a data directory that has this name beside `member`, wherever its log is. */
+const START_BLOCKER = "proxy";
 
-const GUARD_TEXT = `This member runs Quorate, and its data is in the directory "quorate".
-This file keeps etcd from starting here with outdated or empty data. Do not remove it.
+const GUARD_TEXT = `This member runs Quorate, and its data is in the directory "member/quorate".
+The directory "db" keeps etcd from starting here with outdated or empty data. Do not remove it.
 To back up the member, use "etcdctl snapshot save".
 To go back to etcd, restore a snapshot: see docs/ETCD.md in Quorate's manual.
 `;
@@ -52,7 +57,7 @@ export interface MemberPaths {
   readonly etcd: EtcdPaths;
   /** etcd's files after `retireEtcdData`. A log outside `member/` stays on its own disk. */
   readonly retired: EtcdPaths;
-  /** etcd's `snap` directory. After retirement, the guard file that stops etcd takes its place. */
+  /** etcd's `snap` directory. After retirement, it holds only the guard. */
   readonly snap: string;
   readonly layoutFile: string;
   /**
@@ -60,6 +65,8 @@ export interface MemberPaths {
    * is unfinished.
    */
   readonly walBlocker: string;
+  /** An empty directory that keeps etcd from starting while `installGuard` is unfinished. */
+  readonly startBlocker: string;
 }
 
 export function memberPathsOf(dataDir: string, walDir: string | null = null): MemberPaths {
@@ -79,6 +86,7 @@ export function memberPathsOf(dataDir: string, walDir: string | null = null): Me
     snap: join(member, "snap"),
     layoutFile: join(quorate, LAYOUT_FILE),
     walBlocker: join(etcd.wal, WAL_BLOCKER),
+    startBlocker: join(dataDir, START_BLOCKER),
   };
 }
 
@@ -100,29 +108,54 @@ export interface RetireOptions {
 }
 
 /**
- * The point of no return: moves any etcd data aside, and writes the guard file. Call it with
+ * The point of no return: moves any etcd data aside, and installs the guard. Call it with
  * `paths.quorate` locked, once Quorate's initial state is durable and before the node's first
  * write. It is idempotent, and the next start finishes it after a crash.
  *
- * A directory cannot be replaced by a file atomically, and etcd could start between the two steps,
+ * A file cannot be replaced by a directory atomically, and etcd could start between the two steps,
  * perhaps without its keys. Its WAL is therefore blocked first.
  */
 export function retireEtcdData(paths: MemberPaths, options: RetireOptions = {}): void {
   const { files = durableFiles, verify } = options;
-  if (isDirectory(paths.snap)) {
+  if (hasEtcdFolder(paths)) {
     if (!isRetirementInProgress(paths)) blockEtcd(paths, files, verify);
     retireDatabase(paths, files);
   }
   files.mkdir(paths.member);
-  if (!existsSync(paths.snap)) replaceAtomically(files, paths.snap, GUARD_TEXT);
-  retireLog(paths, files);
   files.mkdir(paths.quorate);
-  if (!existsSync(paths.layoutFile)) {
-    replaceAtomically(files, paths.layoutFile, `${JSON.stringify({ version: LAYOUT_VERSION })}\n`);
-  }
+  installGuard(paths, files);
+  retireLog(paths, files);
   files.remove(paths.walBlocker);
-  if (isMovable(paths.etcd) && listDirectory(paths.etcd.wal).length === 0)
-    files.remove(paths.etcd.wal);
+}
+
+/**
+ * Gives `member/` the current layout. Call it with `paths.quorate` locked, and with none of etcd's
+ * files in `paths.snap`. It is safe to run again after an interruption.
+ *
+ * The version is written first, so that older releases refuse every later state.
+ */
+export function installGuard(paths: MemberPaths, files: DurableFiles): void {
+  const { member, snap, etcd, layoutFile, startBlocker } = paths;
+  replaceAtomically(files, layoutFile, `${JSON.stringify({ version: LAYOUT_VERSION })}\n`);
+  if (isGuardComplete(paths)) return;
+  files.mkdir(startBlocker);
+  if (!isDirectory(snap)) files.remove(snap);
+  files.mkdir(snap);
+  files.mkdir(etcd.database);
+  files.write(join(etcd.database, "README"), GUARD_TEXT);
+  if (!hasWalEntry(paths)) files.mkdir(join(member, "wal"));
+  if (isEmptyDirectory(startBlocker)) files.remove(startBlocker);
+}
+
+/** Whether `installGuard` has nothing to do but to write the version. */
+export function isGuardComplete(paths: MemberPaths): boolean {
+  const { etcd, startBlocker } = paths;
+  return isDirectory(etcd.database) && hasWalEntry(paths) && !isEmptyDirectory(startBlocker);
+}
+
+/** A link counts even if its target is missing. */
+function hasWalEntry({ member }: MemberPaths): boolean {
+  return listDirectory(member).includes("wal");
 }
 
 /** Whether `retireEtcdData` has passed the point of no return, and has not finished. */
@@ -130,8 +163,14 @@ export function isRetirementInProgress(paths: MemberPaths): boolean {
   return existsSync(paths.walBlocker);
 }
 
-export function hasEtcdGuardFile({ snap }: MemberPaths): boolean {
-  return existsSync(snap) && !isDirectory(snap);
+/** Whether the guard of layout 2 or 3 keeps etcd from starting. */
+export function hasEtcdGuard({ snap, etcd }: MemberPaths): boolean {
+  return isDirectory(etcd.database) || (existsSync(snap) && !isDirectory(snap));
+}
+
+/** Whether `member/snap` holds files of etcd. */
+export function hasEtcdFolder(paths: MemberPaths): boolean {
+  return listDirectory(paths.snap).length > 0 && !hasEtcdGuard(paths);
 }
 
 function blockEtcd(paths: MemberPaths, files: DurableFiles, verify?: () => void): void {
@@ -204,6 +243,15 @@ function isLocked(path: string): boolean {
 
 export function isDirectory(path: string): boolean {
   return existsSync(path) && statSync(path).isDirectory();
+}
+
+function isEmptyDirectory(path: string): boolean {
+  return isDirectory(path) && readdirSync(path).length === 0;
+}
+
+/** Whether the path is a regular file. etcd's database is one, and the guard is not. */
+export function isFile(path: string): boolean {
+  return existsSync(path) && statSync(path).isFile();
 }
 
 /** The sorted entries of a directory, or none if it does not exist. */

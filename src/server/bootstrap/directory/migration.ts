@@ -14,10 +14,9 @@ import { crc32c } from "../../../lib/crc32c.ts";
 import { IDENTITY_FILE } from "../../../core/driver/identity.ts";
 import { ReadOnlyNodeDisk } from "../../../core/storage/disk.nodejs.ts";
 import { type DurableFiles, replaceAtomically } from "./durable-files.ts";
-import { hasEtcdGuardFile, type MemberPaths, retireEtcdData } from "./member-directory.ts";
+import { hasEtcdGuard, type MemberPaths, retireEtcdData } from "./member-directory.ts";
 import { isNodeFile } from "./file-names.ts";
 import { ORIGIN_FILE } from "./legacy-conversion.ts";
-import { LAYOUT_VERSION } from "./startup-decision.ts";
 
 /**
  * The temporary name of the identity file in `member/quorate`, until all other files have moved.
@@ -28,10 +27,11 @@ export const SUPERSEDED_DIRECTORY = "superseded";
 
 /**
  * The tombstone has a valid checksum, or earlier versions would treat it as damage and repair it.
+ * It is the same for all layouts, so that an older release's unfinished migration is recognized.
  */
 const TOMBSTONE = JSON.stringify({
-  layout: LAYOUT_VERSION,
-  checksum: crc32c(byteStringToBytes(JSON.stringify({ layout: LAYOUT_VERSION }))),
+  layout: 2,
+  checksum: crc32c(byteStringToBytes(JSON.stringify({ layout: 2 }))),
 });
 
 /** The state of an interrupted migration, or null if there is none. */
@@ -46,7 +46,7 @@ export function readMigrationState(paths: MemberPaths): "migrating" | "abandoned
  */
 export function migrateLayout(paths: MemberPaths, files: DurableFiles): void {
   // Remove any leftovers of an unfinished conversion.
-  if (!existsSync(paths.layoutFile) && !hasEtcdGuardFile(paths)) {
+  if (!existsSync(paths.layoutFile) && !hasEtcdGuard(paths)) {
     for (const name of new ReadOnlyNodeDisk(paths.quorate).list())
       files.remove(join(paths.quorate, name));
   }

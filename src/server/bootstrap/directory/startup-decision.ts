@@ -33,8 +33,10 @@ export interface DirectoryContents {
      * Moving etcd's files aside was interrupted after the point of no return, and must be finished.
      */
     | "retiring"
-    /** The guard file has replaced etcd's `snap` directory, so etcd cannot start. */
+    /** The guard has replaced etcd's database, so etcd cannot start. */
     | "retired";
+  /** Whether the guard is that of layout 2, or its installation was interrupted. */
+  readonly isGuardIncomplete: boolean;
   /** Whether `member/quorate` records a conversion of etcd's data that has not finished. */
   readonly isSwapping: boolean;
   /** Whether `member/quorate` was deleted or emptied. */
@@ -70,8 +72,10 @@ export type NodeFilesLocation = "top" | "member";
 
 /** A step that changes the directory. After each step, the startup decision is made again. */
 export type DirectoryRepair =
-  /** Finishes moving etcd's files aside, or writes the guard file if it is missing. */
+  /** Finishes moving etcd's files aside, or installs the guard if it is missing. */
   | "retire-etcd"
+  /** Migrates layout 2, or finishes an interrupted change of the layout. */
+  | "update-layout"
   /**
    * Removes the entry that blocks etcd's WAL. It stays behind in `--wal-dir` if the conversion was
    * interrupted and `member/` was then replaced.
@@ -102,7 +106,7 @@ export type StartupDecision =
   | { readonly action: "refuse"; readonly refusal: StartupRefusal };
 
 /** The layout of `member/` that this version writes. */
-export const LAYOUT_VERSION = 2;
+export const LAYOUT_VERSION = 3;
 
 const repair = (step: DirectoryRepair): StartupDecision => ({ action: "repair", repair: step });
 const refuse = (refusal: StartupRefusal): StartupDecision => ({ action: "refuse", refusal });
@@ -164,6 +168,7 @@ function decideInMember(contents: DirectoryContents, settings: StartupSettings):
     return layout === null ? { action: "convert" } : refuse("etcd-beside-member");
   if (contents.isDataDeleted && settings.startsEmpty) return refuse("data-deleted");
   if (layout !== null && etcd === "retired") {
+    if (layout < LAYOUT_VERSION || contents.isGuardIncomplete) return repair("update-layout");
     return contents.isSwapping ? { action: "convert" } : decideStart(files, "member", settings);
   }
   if (layout === null && etcd === "log-only") return refuse("etcd-log-only");

@@ -8,7 +8,7 @@ const FINISH = "To finish the swap, start Quorate on every voter, without waitin
 /** One member cannot know whether another has just passed the point of no return. */
 export const GIVE_UP =
   "To give up the swap, start etcd's own binary again on the same data directories. That works " +
-  "while member/snap is a directory on every member that has data";
+  "while member/snap/db is a regular file on every member that has data";
 
 export const SWAP_ADVICE = {
   /** etcd's files are unchanged on this member. */

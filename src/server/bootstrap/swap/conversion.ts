@@ -11,7 +11,7 @@ import { explainEtcdError, openEtcdSource } from "./etcd-source.ts";
 import { Swap, type SwapOptions } from "./swap.ts";
 import {
   checkEtcdIsStopped,
-  hasEtcdGuardFile,
+  hasEtcdGuard,
   type MemberPaths,
   memberPathsOf,
   retireEtcdData,
@@ -40,7 +40,7 @@ export async function convertEtcdData(options: ConversionOptions): Promise<void>
 }
 
 async function convert(disk: Disk, paths: MemberPaths, options: ConversionOptions): Promise<void> {
-  const isRetired = hasEtcdGuardFile(paths);
+  const isRetired = hasEtcdGuard(paths);
   const saved = readStatus(disk);
   // Another process may have finished the conversion before this one got the lock.
   if (isRetired && (saved === null || saved.stage === "running")) return;

@@ -1,5 +1,5 @@
 /** Translates etcd's flags, variables and YAML file into a Quorate configuration. */
-import { existsSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { nodeIdFromName } from "../../../service/cluster/member-names.ts";
 import { VALUE_BYTES_MAX } from "../../../core/kv/mvcc/key.ts";
@@ -51,7 +51,7 @@ export function translate(input: EtcdInput, env: Environment): TranslationResult
   };
   const name = to.get("name")?.text ?? "default";
   const dataDir = (to.get("data-dir") ?? own("dataDir"))?.text ?? `${name}.etcd`;
-  to.isFirstStart = !MEMBER_DATA.some((each) => existsSync(join(dataDir, each)));
+  to.isFirstStart = !MEMBER_DATA.some((each) => isFile(join(dataDir, each)));
   to.set("name", nodeIdFromName(name), "name");
   to.set("dataDir", dataDir, "data-dir");
   refuseUnsupported(input, to);
@@ -83,6 +83,11 @@ export function translate(input: EtcdInput, env: Environment): TranslationResult
     if (error instanceof ConfigError) error.message = withEtcdFlags(error.message);
     throw error;
   }
+}
+
+/** `member/snap/db` is a directory once Quorate has prepared `member/`, even if it has no data. */
+function isFile(path: string): boolean {
+  return existsSync(path) && statSync(path).isFile();
 }
 
 /** Replaces the flags of `quorate serve` in a message by those of etcd, or else by variables. */

@@ -213,6 +213,13 @@ test("certificates stay in use if only a metrics address or another member uses 
   });
 });
 
+test("a start that has left only the guard still counts as the first", () => {
+  const path = temporaryFolder();
+  mkdirSync(join(path, "member/snap/db"), { recursive: true });
+  const start = () => run(`--data-dir=${path} --initial-cluster-state=existing`);
+  expect(start).toThrow("needs the members in --initial-cluster");
+});
+
 test("enable-v2 in a variable or the file causes only a warning", async () => {
   for (const { warnings } of [
     run("", { ETCD_ENABLE_V2: "true" }),
