@@ -2,6 +2,10 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { DataDirectory } from "./bootstrap/directory/data-directory.ts";
+import { memberPathsOf } from "./bootstrap/directory/member-directory.ts";
+import { deleteOlderCopies } from "./bootstrap/directory/removed-data.ts";
+import { shouldJoin } from "./bootstrap/join.ts";
+import { rejoinIfAddedAgain } from "./bootstrap/rejoin.ts";
 import { convertEtcdData } from "./bootstrap/swap/conversion.ts";
 import { reportIfSwapWaits } from "./bootstrap/swap/emptied-member.ts";
 import { SWAP_FILE } from "./bootstrap/swap/status.ts";
@@ -19,6 +23,7 @@ import { announceWaiting } from "./process/ready.ts";
 import type { NodeId } from "../core/raft/types.ts";
 import type { Gate } from "../service/gate.ts";
 import { type NodeDisk, openNodeDisk } from "../core/storage/disk.nodejs.ts";
+import { describeFsError } from "../core/storage/files.nodejs.ts";
 import { StorageError } from "../core/storage/storage-error.ts";
 import type { Context } from "./context.ts";
 import { RECOVERING_MESSAGE, unrecoverableError } from "./damage.ts";
@@ -34,7 +39,10 @@ interface StageInput extends Pick<PeerJoinOptions, "releasePeerPort"> {
   readonly gate: Gate;
 }
 
-/** Converts etcd's data, which waits for the other members, and applies `--force-new-cluster`. */
+/**
+ * Converts etcd's data, which waits for the other members. Then applies `--force-new-cluster`, or
+ * lets a member that was removed and added again join.
+ */
 export async function prepareData(
   { directory, gate, releasePeerPort }: StageInput,
   context: Context,
@@ -55,6 +63,23 @@ export async function prepareData(
     void reportIfSwapWaits({ ...context, isStarting, onWaiting });
   }
   if (config.forcesNewCluster) await forceNewCluster(config, log);
+  else if (config.convertsEtcdData && shouldJoin(config) && directory.action !== "join") {
+    const waitFor = (what: string): void => void (gate.waitsFor = what);
+    await rejoinIfAddedAgain({ ...context, releasePeerPort, onWaiting: waitFor });
+    gate.waitsFor = null;
+  }
+}
+
+/** Limits the data of removed members, once the node has caught up and no longer needs it. */
+export async function deleteOlderData(cluster: string, { config, log }: Context): Promise<void> {
+  if (!config.convertsEtcdData) return;
+  const paths = memberPathsOf(config.dataDir);
+  try {
+    await deleteOlderCopies(paths, cluster);
+  } catch (error) {
+    if (!(error instanceof Error && "syscall" in error)) throw error;
+    log.warn(`cannot delete the older copies in ${paths.removed}: ${describeFsError(error)}`);
+  }
 }
 
 /** Locks the data directory. Rejects with StorageError if another process has it. */

@@ -5,7 +5,7 @@
  * - `createContext`: certificates, metrics, the request layer and the job runner.
  * - `prepareDataDirectory`: `decideStartup` chooses to create, open, join, convert or refuse.
  * - `openClientPort`: probes respond, and the gate holds back other requests.
- * - `prepareData`: a swap from etcd completes.
+ * - `prepareData`: a swap from etcd completes, or a member that was added again rejoins.
  * - `openDisk`: the data directory is locked.
  * - `resolveIdentity`: the node learns its cluster and its id. A new node joins or restores here.
  * - `openNode`: the snapshot and the log are loaded.
@@ -32,7 +32,13 @@ import { LoneFounder } from "./members/lone-founder.ts";
 import { applyInitialCluster } from "./members/moved-members.ts";
 import { logClusterTime, resignLeadership, retireOnRemoval } from "./members/own-membership.ts";
 import { holdLock } from "./hold-lock.ts";
-import { confirmFirstStart, openDisk, prepareData, resolveIdentity } from "./open-data.ts";
+import {
+  confirmFirstStart,
+  deleteOlderData,
+  openDisk,
+  prepareData,
+  resolveIdentity,
+} from "./open-data.ts";
 import { openGate } from "./open-gate.ts";
 import type { NodeComponents } from "./components.ts";
 import { createPeerPort, type PeerPort } from "./peer-port.ts";
@@ -139,6 +145,7 @@ function startServing(
 ): void {
   openGate(gate, parts, context);
   parts.service.whenCaughtUp(() => void checkRootPassword(parts, context));
+  parts.service.whenCaughtUp(() => void deleteOlderData(parts.self.cluster, context));
   const quarantine = setUpQuarantine(
     { parts, gate, closeClients: () => clients.closeConnections() },
     context,

@@ -34,7 +34,7 @@ export interface PeerJoinOptions {
 }
 
 /** The time between two rounds of asking all members. */
-const RETRY_INTERVAL_MS = 500;
+export const RETRY_INTERVAL_MS = 500;
 const REASON_CHARS_MAX = 500;
 
 /**
@@ -47,7 +47,7 @@ export async function joinViaPeerPort(
   options: PeerJoinOptions,
 ): Promise<NodeIdentity> {
   const { config, log, signal } = options;
-  const others = new Map([...(config.initialCluster ?? [])].filter(([id]) => id !== config.name));
+  const others = otherMembersOf(config);
   if (others.size === 0) {
     throw new OperatorError(
       "--initial-cluster-state is existing, but --initial-cluster lists no other member: list " +
@@ -65,6 +65,11 @@ export async function joinViaPeerPort(
       await sleep(RETRY_INTERVAL_MS, undefined, { signal });
     }
   });
+}
+
+/** The peer URLs in --initial-cluster, without that of this node. */
+export function otherMembersOf({ initialCluster, name }: Config): Map<NodeId, string> {
+  return new Map([...(initialCluster ?? [])].filter(([id]) => id !== name));
 }
 
 /** Serves the peer port as a node without a cluster, while `work` calls other nodes. */

@@ -145,7 +145,15 @@ function openMember(disk: Disk, dataDir: string): OpenMember {
   return { member: { dataDir, identity, last, configuration }, disk, saved, snapshotName };
 }
 
-function replay({ disk, saved, snapshotName }: OpenMember): KvStore {
+/** The state after the whole log of a locked directory. Throws StorageError or ApplyError. */
+export function readStoppedStore(disk: Disk): KvStore {
+  const { identity, damage, saved, snapshotName } = readDirectory(disk);
+  // A node that has not joined yet may have no log.
+  if (damage !== null && identity?.joined !== false) throw new StorageError(damage);
+  return replay({ disk, saved, snapshotName });
+}
+
+function replay({ disk, saved, snapshotName }: Omit<OpenMember, "member">): KvStore {
   const store = new KvStore();
   if (snapshotName !== null) {
     const restorer = store.restorer();

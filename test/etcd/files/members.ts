@@ -184,12 +184,12 @@ export class Members {
 
   /** The flags that a start and a restore have in common. */
   flags(at: number): string[] {
-    const cluster = this.all.map((each) => `m${each}=${this.#peerUrl(each)}`).join();
+    const cluster = this.all.map((each) => `m${each}=${this.peerUrl(each)}`).join();
     const own = [`--name=m${at}`, `--data-dir=${this.dataDir(at)}`];
     return [
       ...own,
       `--initial-cluster=${cluster}`,
-      `--initial-advertise-peer-urls=${this.#peerUrl(at)}`,
+      `--initial-advertise-peer-urls=${this.peerUrl(at)}`,
     ];
   }
 
@@ -199,12 +199,7 @@ export class Members {
       `--advertise-client-urls=${this.url(at)}`,
     ];
     const timing = ["--heartbeat-interval=50", "--election-timeout=500"];
-    const flags = [
-      ...this.flags(at),
-      ...urls,
-      `--listen-peer-urls=${this.#peerUrl(at)}`,
-      ...timing,
-    ];
+    const flags = [...this.flags(at), ...urls, `--listen-peer-urls=${this.peerUrl(at)}`, ...timing];
     const child = spawn(program, [...args, ...flags]);
     this.logs[at] = "";
     for (const stream of [child.stdout, child.stderr])
@@ -250,7 +245,7 @@ export class Members {
     rmSync(this.folder, { recursive: true, force: true });
   }
 
-  #peerUrl(at: number): string {
+  peerUrl(at: number): string {
     return `${this.peerScheme}://127.0.0.1:${this.#ports[2 * at + 1]}`;
   }
 }

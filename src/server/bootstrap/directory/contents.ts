@@ -19,6 +19,7 @@ import {
 import { readMigrationState } from "./migration.ts";
 import { classifyNodeFiles, hasRunIn } from "./file-names.ts";
 import { readLegacyConversion, ORIGIN_FILE } from "./legacy-conversion.ts";
+import { isSuccessorPending } from "./removed-data.ts";
 import type { DirectoryContents } from "./startup-decision.ts";
 import { isSwapUnfinished, SWAP_FILE } from "../swap/status.ts";
 import { jsonOrNull } from "../../../lib/json.nodejs.ts";
@@ -41,6 +42,7 @@ export async function describeDirectory(
   const etcd = readsEtcd ? etcdDataIn(paths) : "none";
   const hasEtcdData = etcd === "data";
   const isNew = names.length > 0 && top !== "complete" && member !== "complete";
+  const isPending = readsEtcd && isSuccessorPending(paths);
   return {
     top,
     member,
@@ -50,7 +52,8 @@ export async function describeDirectory(
     oldConversion:
       migration === null ? await readLegacyConversion(paths, { ...options, hasEtcdData }) : null,
     isSwapping: member !== null && isSwapUnfinished(new ReadOnlyNodeDisk(paths.quorate)),
-    isDataDeleted: readsEtcd && isDataDeleted(paths),
+    isSuccessorPending: isPending,
+    isDataDeleted: readsEtcd && !isPending && isDataDeleted(paths),
     foreignFile: isNew ? findForeignData(paths.dataDir, readsEtcd ? ["member"] : []) : null,
   };
 }

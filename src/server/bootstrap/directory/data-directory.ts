@@ -122,6 +122,8 @@ async function runRepair(
         );
       case "unblock-etcd":
         return files.remove(paths.walBlocker);
+      case "finish-rejoin":
+        return files.rename(paths.rejoining, quorate);
       case "migrate":
         await inMember(() => migrateLayout(paths, files));
         return log.info(`moved this node's files to ${quorate}; etcd cannot start on ${dataDir}`);

@@ -53,6 +53,9 @@ export interface MemberPaths {
   readonly member: string;
   /** The directory of Quorate's files. */
   readonly quorate: string;
+  /** The directories of removed-data.ts. */
+  readonly rejoining: string;
+  readonly removed: string;
   /** The paths of etcd's files while etcd still uses them. */
   readonly etcd: EtcdPaths;
   /** etcd's files after `retireEtcdData`. A log outside `member/` stays on its own disk. */
@@ -77,6 +80,8 @@ export function memberPathsOf(dataDir: string, walDir: string | null = null): Me
     dataDir,
     member,
     quorate,
+    rejoining: join(member, "rejoining"),
+    removed: join(member, "removed"),
     etcd,
     retired: {
       member: retired,

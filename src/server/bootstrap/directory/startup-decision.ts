@@ -39,6 +39,8 @@ export interface DirectoryContents {
   readonly isGuardIncomplete: boolean;
   /** Whether `member/quorate` records a conversion of etcd's data that has not finished. */
   readonly isSwapping: boolean;
+  /** Whether a removed member's files were set aside, and its successor's are not yet in place. */
+  readonly isSuccessorPending: boolean;
   /** Whether `member/quorate` was deleted or emptied. */
   readonly isDataDeleted: boolean;
   /**
@@ -83,6 +85,8 @@ export type DirectoryRepair =
   | "unblock-etcd"
   /** Moves the node's files from the top of the data directory into `member/quorate`. */
   | "migrate"
+  /** Makes `member/rejoining` the node's directory. */
+  | "finish-rejoin"
   /** Moves the top-level files aside, because `member/` supersedes them. */
   | "set-aside";
 
@@ -166,6 +170,7 @@ function decideInMember(contents: DirectoryContents, settings: StartupSettings):
   const files = contents.member ?? "none";
   if (etcd === "data")
     return layout === null ? { action: "convert" } : refuse("etcd-beside-member");
+  if (contents.isSuccessorPending) return repair("finish-rejoin");
   if (contents.isDataDeleted && settings.startsEmpty) return refuse("data-deleted");
   if (layout !== null && etcd === "retired") {
     if (layout < LAYOUT_VERSION || contents.isGuardIncomplete) return repair("update-layout");
