@@ -57,6 +57,8 @@ export interface EtcdMode extends Compatibility {
   readonly walDir: string | null;
   /** Whether the node first makes itself the only member, as `quorate recover` does. */
   readonly forcesNewCluster: boolean;
+  /** Whether a swap may leave out the keys of etcd's v2 API. */
+  readonly dropsV2Keys: boolean;
   /** Whether `quotaBytes` comes from `--quota-backend-bytes`, and so is in etcd's unit. */
   readonly quotaCountsLikeEtcd: boolean;
   /** If false, client ports serve only gRPC, probes and metrics. */
@@ -68,6 +70,7 @@ const NOT_ETCD: EtcdMode = {
   etcdName: null,
   walDir: null,
   forcesNewCluster: false,
+  dropsV2Keys: false,
   quotaCountsLikeEtcd: false,
   servesHttpApis: true,
 };

@@ -7,10 +7,12 @@ import {
   globSync,
   openSync,
   readFileSync,
+  rmSync,
   statSync,
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
+import { brotliDecompressSync } from "node:zlib";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { hasFlock } from "../../support/platform.ts";
 import { etcdClusterId, memberIdOf } from "../../../src/service/cluster/member-ids.nodejs.ts";
@@ -23,8 +25,15 @@ import { readNewestState } from "../../../src/server/offline/stopped-members.ts"
 import { readBackup } from "../../../src/backup/reading/read-backup.ts";
 import { readStatus } from "../../../src/server/bootstrap/swap/status.ts";
 import { ReadOnlyNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
-import { fixtureOf, historyIn, storeFrom, VERSIONS } from "../../etcd/files/fixtures.ts";
+import {
+  fixtureOf,
+  historyIn,
+  storeFrom,
+  unpackFolder,
+  VERSIONS,
+} from "../../etcd/files/fixtures.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { hashesIn } from "./member-dirs.ts";
 
 /** A single member opens no port. */
 const withoutPeers = {
@@ -54,8 +63,12 @@ function directoryOf(
     dataDir,
     disk,
     database: join(dataDir, "member/snap/db"),
-    convert: (signal = new AbortController().signal) =>
-      convertEtcdData({ ...withoutPeers, config: { ...withoutPeers.config, ...config }, signal }),
+    convert: (signal = new AbortController().signal, settings = {}) =>
+      convertEtcdData({
+        ...withoutPeers,
+        config: { ...withoutPeers.config, ...config, ...settings },
+        signal,
+      }),
     async converted() {
       const [file = ""] = globSync(join(dataDir, "member/quorate/snapshot-*.snap"));
       return historyIn((await readBackup(file)).store);
@@ -157,6 +170,43 @@ test("a prepared conversion starts over if etcd has written in the meantime", as
   it.unpack("ranAgain", it.dataDir);
   await it.convert();
   expect((await it.converted()).revision).toBe(it.history.revision + 1);
+});
+
+describe("an etcd that serves the v2 API", () => {
+  const file = join(import.meta.dirname, "../../etcd/files/fixtures/v2-api.json.br");
+  const folders = JSON.parse(brotliDecompressSync(readFileSync(file)).toString());
+  const directoryWith = (name: "used" | "unused") => {
+    const it = directoryOf("3.4", "stopped");
+    rmSync(join(it.dataDir, "member"), { recursive: true });
+    unpackFolder(folders[name], it.dataDir);
+    return it;
+  };
+
+  test("is converted if no client has used that API", async () => {
+    const it = directoryWith("unused");
+    await it.convert();
+    expect((await it.converted()).now).toHaveLength(8);
+  });
+
+  test("is refused without a change if it has v2 keys, until the operator drops them", async () => {
+    const it = directoryWith("used");
+    const before = hashesIn(it.dataDir);
+    await expect(it.convert()).rejects.toThrow("--v2-deprecation=write-only-drop-data");
+    expect(hashesIn(it.dataDir)).toEqual(before);
+    await it.convert(undefined, { dropsV2Keys: true });
+    expect((await it.converted()).now).toHaveLength(8);
+  });
+
+  test.for(["prepared", "retired"])(
+    "is not refused at the stage %s, when other members may have retired etcd",
+    async (stage) => {
+      const it = directoryWith("used");
+      const interrupted = it.convert(abortsAt(it, stage), { dropsV2Keys: true });
+      await expect(interrupted).rejects.toThrow("stopped");
+      await it.convert();
+      expect((await it.converted()).now).toHaveLength(8);
+    },
+  );
 });
 
 test("a damaged log is refused", async () => {

@@ -96,6 +96,7 @@ test("the defaults configure a single node on loopback", () => {
     authTokenTtl: 300,
     logOutput: ["stdout"],
     forcesNewCluster: false,
+    dropsV2Keys: false,
     etcdName: null,
     initialClusterState: "new",
     initialClusterToken: null,

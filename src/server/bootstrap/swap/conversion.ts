@@ -5,6 +5,7 @@
 import type { Config } from "../../config/config.ts";
 import { collectGarbage } from "../../process/garbage-collection.ts";
 import type { Disk } from "../../../core/storage/disk.ts";
+import { UnsupportedError } from "../../../etcd/files/limit-violations.ts";
 import { findUnservedConversion } from "./unserved-conversion.ts";
 import { comparePositions } from "./agreement.ts";
 import { explainEtcdError, openEtcdSource } from "./etcd-source.ts";
@@ -20,7 +21,8 @@ import { withLockedDisk } from "../offline-disk.ts";
 import { readStatus, type MemberReport, type SwapStatus } from "./status.ts";
 
 export interface ConversionOptions extends SwapOptions {
-  readonly config: SwapOptions["config"] & Pick<Config, "dataDir" | "walDir" | "forcesNewCluster">;
+  readonly config: SwapOptions["config"] &
+    Pick<Config, "dataDir" | "walDir" | "forcesNewCluster" | "dropsV2Keys">;
 }
 
 /**
@@ -47,12 +49,15 @@ async function convert(disk: Disk, paths: MemberPaths, options: ConversionOption
   options.log.info(`converting etcd's data in ${paths.member}`);
   const source = await openEtcdSource(isRetired ? paths.retired : paths.etcd, options);
   try {
+    const status = resumedStatus(saved, source.report, isRetired);
+    // Once this member has agreed to a plan, others may have retired etcd, so it must go on.
+    if (source.cluster.hasV2Keys && status.plan === null && !isRetired) checkMayDropV2Keys(options);
     const data = {
       disk,
       path: paths.quorate,
       member: paths.member,
       source,
-      status: resumedStatus(saved, source.report, isRetired),
+      status,
       earlier: saved === null ? await findUnservedConversion(paths, source) : null,
       retire: () => retireEtcdData(paths, { verify: () => source.checkUnchanged() }),
     };
@@ -60,6 +65,18 @@ async function convert(disk: Disk, paths: MemberPaths, options: ConversionOption
   } finally {
     source.close();
   }
+}
+
+/** Throws UnsupportedError before this member reports to the others, so that none retires etcd. */
+function checkMayDropV2Keys({ config, log }: ConversionOptions): void {
+  if (!config.dropsV2Keys) {
+    throw new UnsupportedError(
+      "clients have written keys through etcd's v2 API, which Quorate lacks. If you need those " +
+        "keys, start etcd again, and copy them to the v3 API. To swap without them, start Quorate " +
+        "with --v2-deprecation=write-only-drop-data on every member",
+    );
+  }
+  log.info("the keys of etcd's v2 API are left out, as --v2-deprecation allows");
 }
 
 /** The status to resume from. A saved plan is discarded if etcd has since changed its log. */

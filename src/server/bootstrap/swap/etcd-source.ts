@@ -52,9 +52,6 @@ export async function openEtcdSource(
     const cluster = await run("checking the log", readCluster(paths, database));
     const keysHash = await run("hashing the keys", database.keysHash());
     for (const warning of database.warnings) options.log.warn(warning);
-    if (cluster.hasV2Keys) {
-      options.log.warn("keys of etcd's v2 API are left out: Quorate has no such API");
-    }
     const { term, last, applied, isComplete } = cluster.log;
     const report = {
       clusterId: hexId(cluster.clusterId),

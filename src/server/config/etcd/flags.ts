@@ -214,7 +214,11 @@ const table = {
   // Version 2
   "enable-v2": { ...refused("bool", NO_V2, (isOn) => isOn === "true"), isRefusedOnlyAsFlag: true },
   "experimental-enable-v2v3": { ...refused("text", NO_V2), isRefusedOnlyAsFlag: true },
-  "v2-deprecation": accepted("text", NO_V2),
+  "v2-deprecation": mapped(
+    "text",
+    null,
+    "With write-only-drop-data, a swap leaves out the keys of the v2 API.",
+  ),
   proxy: refused("text", "The v2 proxy is not supported.", (mode) => mode !== "off"),
   "proxy-failure-wait": accepted("number", NO_PROXY),
   "proxy-refresh-interval": accepted("number", NO_PROXY),

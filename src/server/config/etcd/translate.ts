@@ -70,6 +70,7 @@ export function translate(input: EtcdInput, env: Environment): TranslationResult
     servesHttpApis: to.get("enable-grpc-gateway")?.text !== "false",
     walDir: walDir === undefined ? null : resolve(walDir),
     forcesNewCluster: to.isOn("force-new-cluster") && !to.isFirstStart,
+    dropsV2Keys: to.get("v2-deprecation")?.text === "write-only-drop-data",
   };
   // The Docker image sets these two variables for `quorate serve`, so they get no warning.
   const shadowed = settingKeys.filter((key) => key !== "dataDir" && key !== "clientListen");

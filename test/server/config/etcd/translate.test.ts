@@ -112,6 +112,8 @@ test.each([
   ["--listen-peer-urls=http://0.0.0.0:1,http://127.0.0.1:1", { peerListen: [{ port: 1 }] }],
   ["--initial-advertise-peer-urls=https://proxy:1", { peerUrl: "https://proxy:1" }],
   ["--auth-token-ttl=60 --self-signed-cert-validity=2", { authTokenTtl: 60, autoTlsDays: 730 }],
+  ["--v2-deprecation=write-only", { dropsV2Keys: false }],
+  ["--v2-deprecation=write-only-drop-data", { dropsV2Keys: true }],
   ["--proxy=off --enable-v2=false --bcrypt-cost=10 --enable-grpc-gateway", { name: "default" }],
   [
     `${TLS} --listen-client-urls=https://10.0.0.1:1,unix://s:0,http://127.0.0.1:1 ` +
