@@ -7,7 +7,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { replaceFile } from "../../core/storage/disk.ts";
 import { byteString, byteStringToBytes } from "../../lib/bytes.ts";
 import { printable } from "../../lib/text.ts";
+import { wasConverted } from "../bootstrap/directory/contents.ts";
 import { CALLER_FILE, ORIGIN_FILE } from "../bootstrap/directory/file-names.ts";
+import { memberPathsOf } from "../bootstrap/directory/member-directory.ts";
 import { SWAP_FILE } from "../bootstrap/swap/status.ts";
 import { withFlagsOf } from "../config/etcd/translate.ts";
 import { asAddress, isLoopback } from "../config/values.ts";
@@ -33,7 +35,10 @@ export class LoneFounder {
     const { disk, self } = target.parts;
     const names = disk.list();
     const isAlone = self.bootstrap.members.length === 1 && self.epoch === 0 && self.since === 0;
-    this.#hasFoundedItself = isAlone && !names.includes(ORIGIN_FILE) && !names.includes(SWAP_FILE);
+    const hasOrigin = names.includes(ORIGIN_FILE) || names.includes(SWAP_FILE);
+    // A conversion by version 0.2.0 has left only etcd's retired files.
+    const paths = memberPathsOf(context.config.dataDir);
+    this.#hasFoundedItself = isAlone && !hasOrigin && !wasConverted(paths);
     if (!names.includes(CALLER_FILE)) return;
     const caller = printable(byteString(disk.read(CALLER_FILE)).trim(), ID_CHARS_MAX);
     if (this.#mustCloseFor(caller)) this.#close(caller);

@@ -193,14 +193,19 @@ export class Members {
     ];
   }
 
-  start(at: number, [program = "", ...args]: readonly string[]): void {
+  /** `overrides` come after the usual flags, and so replace them. */
+  start(
+    at: number,
+    [program = "", ...args]: readonly string[],
+    overrides: readonly string[] = [],
+  ): void {
     const urls = [
       `--listen-client-urls=${this.url(at)}`,
       `--advertise-client-urls=${this.url(at)}`,
     ];
     const timing = ["--heartbeat-interval=50", "--election-timeout=500"];
     const flags = [...this.flags(at), ...urls, `--listen-peer-urls=${this.peerUrl(at)}`, ...timing];
-    const child = spawn(program, [...args, ...flags]);
+    const child = spawn(program, [...args, ...flags, ...overrides]);
     this.logs[at] = "";
     for (const stream of [child.stdout, child.stderr])
       stream.on("data", (data) => (this.logs[at] += data));
