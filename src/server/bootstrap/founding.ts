@@ -15,7 +15,7 @@ import { timeoutsFor } from "../../lib/timeouts.ts";
 import type { OriginReply } from "../../net/peer/wire/call-schemas.ts";
 import type { HttpTransport } from "../../net/peer/sending/http-transport.ts";
 import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
-import { wasConverted } from "./directory/contents.ts";
+import { hasHadData } from "./directory/contents.ts";
 import { memberPathsOf } from "./directory/member-directory.ts";
 import { refusalMessage } from "./directory/refusals.ts";
 import { RETRY_INTERVAL_MS, waitingMessage } from "./first-start.ts";
@@ -114,10 +114,10 @@ async function askUntilSettled(
   }
 }
 
-/** A member that was converted from etcd has had data, so it must not found an empty cluster. */
+/** A member that has had data must not found an empty cluster. */
 function checkMayStartEmpty({ config }: FoundingOptions): void {
   const paths = memberPathsOf(config.dataDir, config.walDir);
-  if (config.restoreFrom === null && wasConverted(paths))
+  if (config.restoreFrom === null && hasHadData(paths))
     throw new StorageError(refusalMessage("data-deleted", paths));
 }
 

@@ -115,6 +115,16 @@ describe("quorate etcd", () => {
     expect((await prepare(dataDir)).action).toBe("convert");
   });
 
+  test("refuses to ignore a database that a restore script has copied into the guard", async () => {
+    const dataDir = await migratedDirectory();
+    create(dataDir, "member/snap/db/backup.db", etcd.snapshot);
+    const before = hashesIn(dataDir);
+    await expect(prepare(dataDir)).rejects.toThrow("etcdutl snapshot restore");
+    expect(hashesIn(dataDir)).toEqual(before);
+    rmSync(join(dataDir, "member/snap/db/backup.db"));
+    expect((await prepare(dataDir)).action).toBe("open");
+  });
+
   test("refuses a directory layout from a newer version", async () => {
     const dataDir = await migratedDirectory();
     create(dataDir, "member/quorate/layout.json", '{"version":4}');

@@ -10,6 +10,7 @@ import { findForeignData } from "./foreign-data.ts";
 import {
   hasEtcdFolder,
   hasEtcdGuard,
+  hasFileInGuard,
   isDirectory,
   isGuardComplete,
   isRetirementInProgress,
@@ -48,6 +49,7 @@ export async function describeDirectory(
     member,
     layout: readLayoutVersion(paths),
     etcd,
+    hasFileInGuard: etcd === "retired" && hasFileInGuard(paths),
     isGuardIncomplete: etcd === "retired" && !isGuardComplete(paths),
     oldConversion:
       migration === null ? await readLegacyConversion(paths, { ...options, hasEtcdData }) : null,
@@ -74,6 +76,11 @@ export function isDataDeleted(paths: MemberPaths): boolean {
   if (isUsed || hasEtcdFolder(paths)) return false;
   // A new member creates the folder before the guard.
   return wasConverted(paths) || (hasEtcdGuard(paths) && !isDirectory(paths.quorate));
+}
+
+/** Whether this `member/` has held data, even if `member/quorate` is new. */
+export function hasHadData(paths: MemberPaths): boolean {
+  return existsSync(paths.lossMarker) || wasConverted(paths);
 }
 
 export function wasConverted({ retired }: MemberPaths): boolean {

@@ -86,6 +86,7 @@ async function decideAndRepair(options: PrepareOptions): Promise<DataDirectory> 
     }
     if (repairs === 0 && contents.isDataDeleted && contents.top === "none") {
       log.warn(`${deletedDataMessage(paths)}: only other members or a backup can bring it back`);
+      (options.files ?? durableFiles).write(paths.lossMarker, "");
     }
     if (decision.action === "repair") {
       await runRepair(decision.repair, paths, options);

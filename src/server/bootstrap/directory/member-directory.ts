@@ -42,6 +42,7 @@ const RETIRED_SEGMENTS = "before-quorate";
 /** etcd refuses a data directory that has this name beside `member`, wherever its log is. */
 const START_BLOCKER = "proxy";
 
+const GUARD_NOTE = "README";
 const GUARD_TEXT = `This member runs Quorate, and its data is in the directory "member/quorate".
 The directory "db" keeps etcd from starting here with outdated or empty data. Do not remove it.
 To back up the member, use "etcdctl snapshot save".
@@ -56,6 +57,8 @@ export interface MemberPaths {
   /** The directories of removed-data.ts. */
   readonly rejoining: string;
   readonly removed: string;
+  /** A file that records the loss of `quorate`, because a start creates that directory again. */
+  readonly lossMarker: string;
   /** The paths of etcd's files while etcd still uses them. */
   readonly etcd: EtcdPaths;
   /** etcd's files after `retireEtcdData`. A log outside `member/` stays on its own disk. */
@@ -82,6 +85,7 @@ export function memberPathsOf(dataDir: string, walDir: string | null = null): Me
     quorate,
     rejoining: join(member, "rejoining"),
     removed: join(member, "removed"),
+    lossMarker: join(member, "data-was-lost"),
     etcd,
     retired: {
       member: retired,
@@ -147,7 +151,7 @@ export function installGuard(paths: MemberPaths, files: DurableFiles): void {
   if (!isDirectory(snap)) files.remove(snap);
   files.mkdir(snap);
   files.mkdir(etcd.database);
-  files.write(join(etcd.database, "README"), GUARD_TEXT);
+  files.write(join(etcd.database, GUARD_NOTE), GUARD_TEXT);
   if (!hasWalEntry(paths)) files.mkdir(join(member, "wal"));
   if (isEmptyDirectory(startBlocker)) files.remove(startBlocker);
 }
@@ -171,6 +175,11 @@ export function isRetirementInProgress(paths: MemberPaths): boolean {
 /** Whether the guard of layout 2 or 3 keeps etcd from starting. */
 export function hasEtcdGuard({ snap, etcd }: MemberPaths): boolean {
   return isDirectory(etcd.database) || (existsSync(snap) && !isDirectory(snap));
+}
+
+/** Whether a file was put into the guard, as by `cp backup.db member/snap/db`. */
+export function hasFileInGuard({ etcd }: MemberPaths): boolean {
+  return listDirectory(etcd.database).some((name) => name !== GUARD_NOTE && !name.startsWith("."));
 }
 
 /** Whether `member/snap` holds files of etcd. */

@@ -30,6 +30,10 @@ export function refusalMessage(
     "etcd-beside-top": hasBoth + chooseAtTop,
     "etcd-ran-again": ranAgain + chooseAtTop,
     "etcd-beside-member": hasBoth + choose(snap, quorate),
+    "file-in-guard":
+      `a file was copied into the directory ${etcd.database}, where it has no effect. To restore ` +
+      `a snapshot, run etcdutl snapshot restore, and replace ${member} by the result. To keep ` +
+      "this member's data, move the file away",
     "etcd-log-only":
       `etcd's log is in ${etcd.wal}, but its database ${etcd.database} is missing: put the ` +
       "database back, or move the log away to start with an empty member",

@@ -37,6 +37,8 @@ export interface DirectoryContents {
     | "retired";
   /** Whether the guard is that of layout 2, or its installation was interrupted. */
   readonly isGuardIncomplete: boolean;
+  /** Whether someone has copied a file into the guard, probably to restore it. */
+  readonly hasFileInGuard: boolean;
   /** Whether `member/quorate` records a conversion of etcd's data that has not finished. */
   readonly isSwapping: boolean;
   /** Whether a removed member's files were set aside, and its successor's are not yet in place. */
@@ -96,6 +98,7 @@ export type StartupRefusal =
   | "etcd-beside-top"
   | "etcd-ran-again"
   | "etcd-beside-member"
+  | "file-in-guard"
   | "etcd-log-only"
   | "etcd-data-gone"
   | "data-deleted"
@@ -129,6 +132,7 @@ export function decideStartup(
     top === "abandoned";
   if (!usesMember) return decideAtTop(top, contents, settings);
   if (layout !== null && layout > LAYOUT_VERSION) return refuse("newer-layout");
+  if (contents.hasFileInGuard) return refuse("file-in-guard");
   if (etcd === "retiring") return repair(member === null ? "unblock-etcd" : "retire-etcd");
   if (top === "abandoned") return repair("set-aside");
   if (top === "migrating") return repair("migrate");
