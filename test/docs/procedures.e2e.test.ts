@@ -47,7 +47,7 @@ test.skipIf(!hasJq)("a cluster is upgraded node by node, and a node goes back", 
     await cluster.follow(wait.replace("10.0.0.1", `10.0.0.${n}`));
   }
   await cluster.follow(finish);
-  await cluster.follow(sectionOf(upgrading, "Downgrade"));
+  await cluster.follow(sectionOf(upgrading, "Restart the nodes with the older version"));
 });
 
 test("a node is restarted and inspected", async () => {

@@ -4,7 +4,7 @@
  * It keeps in memory only the entries that a start would load, and reads the others again to print
  * them.
  */
-import { existsSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { join } from "node:path";
 import { SnapshotReader } from "../../core/kv/snapshot/reader.ts";
 import { must } from "../../lib/assert.ts";

@@ -65,7 +65,7 @@ test("it joins at its first start, every time, and keeps only its newest old dat
     await it.add();
     it.members.start(2, EXISTING);
     await it.expectToServe();
-    await expect.poll(it.copies).toEqual([before]);
+    await expect.poll(() => it.copies()).toEqual([before]);
     await it.members.stop(2, round === 0 ? "SIGKILL" : "SIGTERM");
   }
 });

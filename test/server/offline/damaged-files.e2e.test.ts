@@ -37,7 +37,7 @@ const ROWS: Readonly<Record<Command, readonly Row[]>> = {
     harmless("newer snapshot"),
     harmless("peers.json, reserve, origin.txt, joining.txt, allow-insecure, identity.json.tmp"),
   ],
-  etcd: [...SHARED, harmless("etcd-swap.json, ../snap")],
+  etcd: [...SHARED, harmless("etcd-swap.json, ../snap/db/README")],
 };
 
 const keyOf = (at: number): string => `key/${String(at).padStart(2, "0")}`;

@@ -72,8 +72,8 @@ function checkMayDropV2Keys({ config, log }: ConversionOptions): void {
   if (!config.dropsV2Keys) {
     throw new UnsupportedError(
       "clients have written keys through etcd's v2 API, which Quorate lacks. If you need those " +
-        "keys, start etcd again, and copy them to the v3 API. To swap without them, start Quorate " +
-        "with --v2-deprecation=write-only-drop-data on every member",
+        "keys, start etcd again, and copy them to the v3 API. To swap without them, start " +
+        "Quorate with --v2-deprecation=write-only-drop-data on every member",
     );
   }
   log.info("the keys of etcd's v2 API are left out, as --v2-deprecation allows");
