@@ -5,7 +5,7 @@ import type { DataDirectory } from "./bootstrap/directory/data-directory.ts";
 import { memberPathsOf } from "./bootstrap/directory/member-directory.ts";
 import { deleteOlderCopies } from "./bootstrap/directory/removed-data.ts";
 import { shouldJoin } from "./bootstrap/join.ts";
-import { rejoinIfAddedAgain } from "./bootstrap/rejoin.ts";
+import { rejoinIfAddedAgain } from "./rejoin.ts";
 import { convertEtcdData } from "./bootstrap/swap/conversion.ts";
 import { reportIfSwapWaits } from "./bootstrap/swap/emptied-member.ts";
 import { SWAP_FILE } from "./bootstrap/swap/status.ts";
