@@ -22,7 +22,7 @@ import { decide } from "../bootstrap/diagnosis/decision.ts";
 import { isLater, readDirectory } from "../bootstrap/diagnosis/report.ts";
 import { checkIsDirectory } from "../bootstrap/inspect.ts";
 import { nodeDirectoryOf, unfinishedSwapError } from "../bootstrap/directory/data-directory.ts";
-import { isDirectory, memberPathsOf } from "../bootstrap/directory/member-directory.ts";
+import { hasEtcdFolder, memberPathsOf } from "../bootstrap/directory/member-directory.ts";
 import { isSwapUnfinished } from "../bootstrap/swap/status.ts";
 import { withLockedDisk } from "../bootstrap/offline-disk.ts";
 import { isRecovering } from "../../core/raft/recovering.ts";
@@ -117,7 +117,7 @@ function withMember<Result>(dataDir: string, read: (opened: OpenMember) => Resul
   checkIsDirectory(dataDir);
   const directory = nodeDirectoryOf(dataDir);
   const [paths, files] = [memberPathsOf(dataDir), new ReadOnlyNodeDisk(directory)];
-  const hasOnlyEtcd = isDirectory(paths.snap) && !files.list().includes(IDENTITY_FILE);
+  const hasOnlyEtcd = hasEtcdFolder(paths) && !files.list().includes(IDENTITY_FILE);
   // This comes before the lock, so that a waiting member need not be stopped to get the advice.
   if (hasOnlyEtcd || isSwapUnfinished(files)) throw unfinishedSwapError(paths);
   return withLockedDisk(directory, async (disk) => {
@@ -145,7 +145,15 @@ function openMember(disk: Disk, dataDir: string): OpenMember {
   return { member: { dataDir, identity, last, configuration }, disk, saved, snapshotName };
 }
 
-function replay({ disk, saved, snapshotName }: OpenMember): KvStore {
+/** The state after the whole log of a locked directory. Throws StorageError or ApplyError. */
+export function readStoppedStore(disk: Disk): KvStore {
+  const { identity, damage, saved, snapshotName } = readDirectory(disk);
+  // A node that has not joined yet may have no log.
+  if (damage !== null && identity?.joined !== false) throw new StorageError(damage);
+  return replay({ disk, saved, snapshotName });
+}
+
+function replay({ disk, saved, snapshotName }: Omit<OpenMember, "member">): KvStore {
   const store = new KvStore();
   if (snapshotName !== null) {
     const restorer = store.restorer();

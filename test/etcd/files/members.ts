@@ -184,28 +184,28 @@ export class Members {
 
   /** The flags that a start and a restore have in common. */
   flags(at: number): string[] {
-    const cluster = this.all.map((each) => `m${each}=${this.#peerUrl(each)}`).join();
+    const cluster = this.all.map((each) => `m${each}=${this.peerUrl(each)}`).join();
     const own = [`--name=m${at}`, `--data-dir=${this.dataDir(at)}`];
     return [
       ...own,
       `--initial-cluster=${cluster}`,
-      `--initial-advertise-peer-urls=${this.#peerUrl(at)}`,
+      `--initial-advertise-peer-urls=${this.peerUrl(at)}`,
     ];
   }
 
-  start(at: number, [program = "", ...args]: readonly string[]): void {
+  /** `overrides` come after the usual flags, and so replace them. */
+  start(
+    at: number,
+    [program = "", ...args]: readonly string[],
+    overrides: readonly string[] = [],
+  ): void {
     const urls = [
       `--listen-client-urls=${this.url(at)}`,
       `--advertise-client-urls=${this.url(at)}`,
     ];
     const timing = ["--heartbeat-interval=50", "--election-timeout=500"];
-    const flags = [
-      ...this.flags(at),
-      ...urls,
-      `--listen-peer-urls=${this.#peerUrl(at)}`,
-      ...timing,
-    ];
-    const child = spawn(program, [...args, ...flags]);
+    const flags = [...this.flags(at), ...urls, `--listen-peer-urls=${this.peerUrl(at)}`, ...timing];
+    const child = spawn(program, [...args, ...flags, ...overrides]);
     this.logs[at] = "";
     for (const stream of [child.stdout, child.stderr])
       stream.on("data", (data) => (this.logs[at] += data));
@@ -250,7 +250,7 @@ export class Members {
     rmSync(this.folder, { recursive: true, force: true });
   }
 
-  #peerUrl(at: number): string {
+  peerUrl(at: number): string {
     return `${this.peerScheme}://127.0.0.1:${this.#ports[2 * at + 1]}`;
   }
 }

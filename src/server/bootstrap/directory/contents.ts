@@ -8,8 +8,11 @@ import { ReadOnlyNodeDisk } from "../../../core/storage/disk.nodejs.ts";
 import { StorageError } from "../../../core/storage/storage-error.ts";
 import { findForeignData } from "./foreign-data.ts";
 import {
-  hasEtcdGuardFile,
+  hasEtcdFolder,
+  hasEtcdGuard,
+  hasFileInGuard,
   isDirectory,
+  isGuardComplete,
   isRetirementInProgress,
   type MemberPaths,
   listDirectory,
@@ -17,6 +20,7 @@ import {
 import { readMigrationState } from "./migration.ts";
 import { classifyNodeFiles, hasRunIn } from "./file-names.ts";
 import { readLegacyConversion, ORIGIN_FILE } from "./legacy-conversion.ts";
+import { isSuccessorPending } from "./removed-data.ts";
 import type { DirectoryContents } from "./startup-decision.ts";
 import { isSwapUnfinished, SWAP_FILE } from "../swap/status.ts";
 import { jsonOrNull } from "../../../lib/json.nodejs.ts";
@@ -39,15 +43,19 @@ export async function describeDirectory(
   const etcd = readsEtcd ? etcdDataIn(paths) : "none";
   const hasEtcdData = etcd === "data";
   const isNew = names.length > 0 && top !== "complete" && member !== "complete";
+  const isPending = readsEtcd && isSuccessorPending(paths);
   return {
     top,
     member,
     layout: readLayoutVersion(paths),
     etcd,
+    hasFileInGuard: etcd === "retired" && hasFileInGuard(paths),
+    isGuardIncomplete: etcd === "retired" && !isGuardComplete(paths),
     oldConversion:
       migration === null ? await readLegacyConversion(paths, { ...options, hasEtcdData }) : null,
     isSwapping: member !== null && isSwapUnfinished(new ReadOnlyNodeDisk(paths.quorate)),
-    isDataDeleted: readsEtcd && isDataDeleted(paths),
+    isSuccessorPending: isPending,
+    isDataDeleted: readsEtcd && !isPending && isDataDeleted(paths),
     foreignFile: isNew ? findForeignData(paths.dataDir, readsEtcd ? ["member"] : []) : null,
   };
 }
@@ -65,9 +73,14 @@ export function isDataDeleted(paths: MemberPaths): boolean {
   const names = listDirectory(paths.quorate);
   const isUsed =
     classifyNodeFiles(names) !== "none" || hasRunIn(names) || names.includes(SWAP_FILE);
-  if (isUsed || isDirectory(paths.snap)) return false;
-  // A new member creates the folder before the guard file.
-  return wasConverted(paths) || (hasEtcdGuardFile(paths) && !isDirectory(paths.quorate));
+  if (isUsed || hasEtcdFolder(paths)) return false;
+  // A new member creates the folder before the guard.
+  return wasConverted(paths) || (hasEtcdGuard(paths) && !isDirectory(paths.quorate));
+}
+
+/** Whether this `member/` has held data, even if `member/quorate` is new. */
+export function hasHadData(paths: MemberPaths): boolean {
+  return existsSync(paths.lossMarker) || wasConverted(paths);
 }
 
 export function wasConverted({ retired }: MemberPaths): boolean {
@@ -76,7 +89,7 @@ export function wasConverted({ retired }: MemberPaths): boolean {
 
 function etcdDataIn(paths: MemberPaths): DirectoryContents["etcd"] {
   if (isRetirementInProgress(paths)) return "retiring";
-  if (hasEtcdGuardFile(paths)) return "retired";
+  if (hasEtcdGuard(paths)) return "retired";
   const hasLog = listDirectory(paths.etcd.wal).some((name) => name.endsWith(".wal"));
   if (!listDirectory(paths.snap).includes("db")) return hasLog ? "log-only" : "none";
   return hasLog || !isBlank(paths.etcd.database) ? "data" : "none";

@@ -10,6 +10,8 @@ import { describeDirectory, isDataDeleted, readLayoutVersion } from "./contents.
 import { type DurableFiles, durableFiles } from "./durable-files.ts";
 import { shouldJoin } from "../join.ts";
 import {
+  hasEtcdFolder,
+  installGuard,
   isDirectory,
   isRetirementInProgress,
   type MemberPaths,
@@ -84,6 +86,7 @@ async function decideAndRepair(options: PrepareOptions): Promise<DataDirectory> 
     }
     if (repairs === 0 && contents.isDataDeleted && contents.top === "none") {
       log.warn(`${deletedDataMessage(paths)}: only other members or a backup can bring it back`);
+      (options.files ?? durableFiles).write(paths.lossMarker, "");
     }
     if (decision.action === "repair") {
       await runRepair(decision.repair, paths, options);
@@ -112,8 +115,16 @@ async function runRepair(
     switch (repair) {
       case "retire-etcd":
         return inMember(() => retireEtcdData(paths, { files }));
+      case "update-layout":
+        await inMember(() => installGuard(paths, files));
+        return log.info(
+          `changed ${member} to layout ${LAYOUT_VERSION}. Before you go back to version 0.12.0 ` +
+            'or older, see "Downgrade" in docs/UPGRADING.md',
+        );
       case "unblock-etcd":
         return files.remove(paths.walBlocker);
+      case "finish-rejoin":
+        return files.rename(paths.rejoining, quorate);
       case "migrate":
         await inMember(() => migrateLayout(paths, files));
         return log.info(`moved this node's files to ${quorate}; etcd cannot start on ${dataDir}`);
@@ -152,7 +163,7 @@ export function nodeDirectoryOf(dataDir: string): string {
 }
 
 export function unfinishedSwapError(paths: MemberPaths): StorageError {
-  const isReversible = isDirectory(paths.snap) && !isRetirementInProgress(paths);
+  const isReversible = hasEtcdFolder(paths) && !isRetirementInProgress(paths);
   const advice = isReversible ? SWAP_ADVICE.reversible : SWAP_ADVICE.retired;
   return new StorageError(`the swap of ${paths.dataDir} from etcd is unfinished. ${advice}`);
 }

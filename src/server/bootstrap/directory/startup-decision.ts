@@ -33,10 +33,16 @@ export interface DirectoryContents {
      * Moving etcd's files aside was interrupted after the point of no return, and must be finished.
      */
     | "retiring"
-    /** The guard file has replaced etcd's `snap` directory, so etcd cannot start. */
+    /** The guard has replaced etcd's database, so etcd cannot start. */
     | "retired";
+  /** Whether the guard is that of layout 2, or its installation was interrupted. */
+  readonly isGuardIncomplete: boolean;
+  /** Whether someone has copied a file into the guard, probably to restore it. */
+  readonly hasFileInGuard: boolean;
   /** Whether `member/quorate` records a conversion of etcd's data that has not finished. */
   readonly isSwapping: boolean;
+  /** Whether a removed member's files were set aside, and its successor's are not yet in place. */
+  readonly isSuccessorPending: boolean;
   /** Whether `member/quorate` was deleted or emptied. */
   readonly isDataDeleted: boolean;
   /**
@@ -70,8 +76,10 @@ export type NodeFilesLocation = "top" | "member";
 
 /** A step that changes the directory. After each step, the startup decision is made again. */
 export type DirectoryRepair =
-  /** Finishes moving etcd's files aside, or writes the guard file if it is missing. */
+  /** Finishes moving etcd's files aside, or installs the guard if it is missing. */
   | "retire-etcd"
+  /** Migrates layout 2, or finishes an interrupted change of the layout. */
+  | "update-layout"
   /**
    * Removes the entry that blocks etcd's WAL. It stays behind in `--wal-dir` if the conversion was
    * interrupted and `member/` was then replaced.
@@ -79,6 +87,8 @@ export type DirectoryRepair =
   | "unblock-etcd"
   /** Moves the node's files from the top of the data directory into `member/quorate`. */
   | "migrate"
+  /** Makes `member/rejoining` the node's directory. */
+  | "finish-rejoin"
   /** Moves the top-level files aside, because `member/` supersedes them. */
   | "set-aside";
 
@@ -88,6 +98,7 @@ export type StartupRefusal =
   | "etcd-beside-top"
   | "etcd-ran-again"
   | "etcd-beside-member"
+  | "file-in-guard"
   | "etcd-log-only"
   | "etcd-data-gone"
   | "data-deleted"
@@ -102,7 +113,7 @@ export type StartupDecision =
   | { readonly action: "refuse"; readonly refusal: StartupRefusal };
 
 /** The layout of `member/` that this version writes. */
-export const LAYOUT_VERSION = 2;
+export const LAYOUT_VERSION = 3;
 
 const repair = (step: DirectoryRepair): StartupDecision => ({ action: "repair", repair: step });
 const refuse = (refusal: StartupRefusal): StartupDecision => ({ action: "refuse", refusal });
@@ -121,6 +132,7 @@ export function decideStartup(
     top === "abandoned";
   if (!usesMember) return decideAtTop(top, contents, settings);
   if (layout !== null && layout > LAYOUT_VERSION) return refuse("newer-layout");
+  if (contents.hasFileInGuard) return refuse("file-in-guard");
   if (etcd === "retiring") return repair(member === null ? "unblock-etcd" : "retire-etcd");
   if (top === "abandoned") return repair("set-aside");
   if (top === "migrating") return repair("migrate");
@@ -162,8 +174,10 @@ function decideInMember(contents: DirectoryContents, settings: StartupSettings):
   const files = contents.member ?? "none";
   if (etcd === "data")
     return layout === null ? { action: "convert" } : refuse("etcd-beside-member");
+  if (contents.isSuccessorPending) return repair("finish-rejoin");
   if (contents.isDataDeleted && settings.startsEmpty) return refuse("data-deleted");
   if (layout !== null && etcd === "retired") {
+    if (layout < LAYOUT_VERSION || contents.isGuardIncomplete) return repair("update-layout");
     return contents.isSwapping ? { action: "convert" } : decideStart(files, "member", settings);
   }
   if (layout === null && etcd === "log-only") return refuse("etcd-log-only");

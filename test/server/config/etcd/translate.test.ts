@@ -112,6 +112,8 @@ test.each([
   ["--listen-peer-urls=http://0.0.0.0:1,http://127.0.0.1:1", { peerListen: [{ port: 1 }] }],
   ["--initial-advertise-peer-urls=https://proxy:1", { peerUrl: "https://proxy:1" }],
   ["--auth-token-ttl=60 --self-signed-cert-validity=2", { authTokenTtl: 60, autoTlsDays: 730 }],
+  ["--v2-deprecation=write-only", { dropsV2Keys: false }],
+  ["--v2-deprecation=write-only-drop-data", { dropsV2Keys: true }],
   ["--proxy=off --enable-v2=false --bcrypt-cost=10 --enable-grpc-gateway", { name: "default" }],
   [
     `${TLS} --listen-client-urls=https://10.0.0.1:1,unix://s:0,http://127.0.0.1:1 ` +
@@ -211,6 +213,13 @@ test("certificates stay in use if only a metrics address or another member uses 
     config: { peerCertFile: pem, certFile: file("c"), clientCertAuth: true },
     warnings: [],
   });
+});
+
+test("a start that has left only the guard still counts as the first", () => {
+  const path = temporaryFolder();
+  mkdirSync(join(path, "member/snap/db"), { recursive: true });
+  const start = () => run(`--data-dir=${path} --initial-cluster-state=existing`);
+  expect(start).toThrow("needs the members in --initial-cluster");
 });
 
 test("enable-v2 in a variable or the file causes only a warning", async () => {
