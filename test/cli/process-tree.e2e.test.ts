@@ -92,12 +92,13 @@ describe.runIf(process.platform === "linux")("the processes of a program", () =>
   test.for(["proc", "ps"])("end if the command is killed (%s)", async (name, { skip }) => {
     skip(name === "ps" && !has("ps"), "no ps");
     const withoutVariables = name === "ps" ? "" : "env -i";
+    const traps = 'trap "" TERM; trap "echo signaled" USR2';
     const script = [
       `env -u QUORATE_RUN_IDS ${WORK.replace("pid", "daemon")} &`,
       `(${WORK} &)`,
       `(trap '' TERM; setsid ${WORK} &)`,
       `(trap '' TERM; exec ${withoutVariables} ${WORK}) &`,
-      `exec ${withoutVariables} sh -c 'trap "" TERM; echo pid $$.; while sleep 0.1; do :; done'`,
+      `exec ${withoutVariables} sh -c '${traps}; echo pid $$.; while sleep 0.1; do :; done'`,
     ];
     const others = await workersOf(lock(`spared-${name}`, WORK));
     const env = name === "ps" ? { NODE_OPTIONS: AS_MAC } : {};
@@ -105,6 +106,9 @@ describe.runIf(process.platform === "linux")("the processes of a program", () =>
     const pids = await workersOf(running, script.length - 1);
     await until("the daemon runs", () => running.stdout.includes("daemon"));
     const daemon = await workersOf({ stdout: `pid ${/daemon (\d+)/.exec(running.stdout)?.[1]}.` });
+    // Once the command passes a signal on, it has told the witness which process it has started.
+    running.signal("SIGUSR2");
+    await until("the signal arrives", () => running.stdout.includes("signaled"));
     running.signal("SIGKILL");
     await expect.poll(() => pids.filter(isRunning)).toEqual([]);
     expect([...daemon, ...others].map(isRunning)).toEqual([true, true]);

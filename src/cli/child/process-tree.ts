@@ -88,7 +88,7 @@ export class ProcessTree {
     const seen = new Map<number, number>();
     for (const { pid, parent, started, environment } of younger) {
       const variables = environment();
-      const isKin = members.has(parent) || this.#seen.get(pid) === started;
+      const isKin = pid === this.root || members.has(parent) || this.#seen.get(pid) === started;
       if (!variables.includes(this.#id) && (!isKin || variables.includes("QUORATE_RUN="))) continue;
       members.add(pid);
       seen.set(pid, started);

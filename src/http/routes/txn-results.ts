@@ -1,7 +1,7 @@
 /** Serializes the results of transaction operations for JSON responses. */
 import type { OperationResult } from "../../core/kv/commands/result.ts";
 import { unreachable } from "../../lib/assert.ts";
-import { serializeItem, serializeItemWithLease, serializeMetadata } from "./serializers.ts";
+import { serializeItem, serializeMetadata } from "./serializers.ts";
 import { LazyArray } from "../incremental-json.ts";
 
 /** Lists of keys are serialized lazily, because results can be large. */
@@ -23,7 +23,7 @@ function serializeResult(result: OperationResult): unknown {
     }
     case "get": {
       const { items, count, more } = result;
-      return { get: { items: new LazyArray(items, serializeItemWithLease), count, more } };
+      return { get: { items: new LazyArray(items, serializeItem), count, more } };
     }
     case "increment":
       return { increment: { value: result.value, ...serializeMetadata(result.current) } };
