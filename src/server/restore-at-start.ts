@@ -17,7 +17,7 @@ import type { Gate } from "../service/gate.ts";
 import type { Config } from "./config/config.ts";
 import { withFlagsOf } from "./config/etcd/translate.ts";
 import { formatRestorePoint } from "./config/values.ts";
-import { defaultRestorePoint, readRestorable, writeRestored } from "./offline/restore.ts";
+import { readRestorable, writeRestored } from "./offline/restore.ts";
 import { newClusterId } from "./bootstrap/cluster-ids.ts";
 import { durableFiles } from "./bootstrap/directory/durable-files.ts";
 import { isNodeFile } from "./bootstrap/directory/file-names.ts";
@@ -135,7 +135,7 @@ function checkNothingIsLeft(
   const advice =
     config.restoreFrom === null
       ? `If that cluster still runs: ${REJOIN_ADVICE}. If it is lost, set --restore-from to ` +
-        "this location"
+        "this location, or run quorate restore"
       : "The restore would leave out that data. For the latest state, set --restore-from to this " +
         "location, without --restore-to";
   throw new OperatorError(
@@ -165,7 +165,7 @@ async function readSource(
     { ...reading, to: config.restoreTo ?? undefined },
     list,
   );
-  const to = config.restoreTo ?? defaultRestorePoint(timeline);
+  const to = config.restoreTo ?? (timeline === null || timeline.named ? undefined : "latest");
   const latest =
     timeline === null || to === "latest"
       ? undefined

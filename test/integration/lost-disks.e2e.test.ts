@@ -229,6 +229,25 @@ test("a first start waits until it can read the location, and a later start does
   await cluster.ready();
 });
 
+test("a start that the backups have refused leaves a directory that a restore takes", async () => {
+  const { cluster, folder, settings } = await create(1, true);
+  const [n1] = cluster.members;
+  n1.start(settings);
+  await cluster.ready();
+  await put(n1, "key", "precious");
+  await untilArchived(folder, n1);
+  const config = { name: "n1", dataDir: n1.dataDir, peerUrl: n1.peerUrl, initialCluster: null };
+  await n1.stop();
+  await expect(restore(folder, config)).rejects.toThrow("is not empty");
+  n1.wipe();
+  await n1.start(settings).exited;
+  expect(n1.process.messages("fatal").join()).toContain("quorate restore");
+  await restore(folder, config);
+  n1.start(settings);
+  await cluster.ready();
+  expect(await get(n1, "key")).toBe("precious");
+});
+
 test("a restore has the archived writes, and its last entry pins that state", async () => {
   const { cluster, folder, settings } = await create(1, true);
   const [n1] = cluster.members;

@@ -129,10 +129,12 @@ function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<vo
     const { file, cluster, revision, compactRevision, keys, index, time = null } = restored;
     const to = restored.isReplayed ? pointOf(flags, index) : null;
     const point = to === null ? "" : ` with --to ${to}`;
+    const hasOthers = flags.keepRevisions === true || config.initialClusterToken !== null;
+    const others = hasOthers ? ", and the same --initial-cluster-token and --keep-revisions" : "";
     output.print(
       `${dataDir} holds node ${name} of a new cluster: ` +
         `${describeState(revision, keys, time)}.\n` +
-        `Restore every other member from ${file}${point}, then start them all. ` +
+        `Restore every other member from ${file}${point}${others}, then start them all. ` +
         `Start this one with:\n` +
         `  quorate serve --name ${name} --data-dir ${dataDir} …`,
       {

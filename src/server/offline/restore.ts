@@ -1,9 +1,10 @@
 /** Creates the data directory for one member of a new cluster from a backup. */
-import { relative } from "node:path";
+import { join, relative } from "node:path";
 import { encodeCommand } from "../../core/kv/commands/command.ts";
 import { downgradedChunks } from "../../core/kv/snapshot/downgrade.ts";
 import { relativesOf, type Timeline } from "../../backup/layout/timelines.ts";
 import { flagOf, identitiesOf } from "../../backup/reading/decryption.ts";
+import { IDENTITY_FILE, readIdentity } from "../../core/driver/identity.ts";
 import { FIXED_RULES } from "../../core/kv/rules.ts";
 import { KvStore } from "../../core/kv/store.ts";
 import { type Entry, type EntryFields, makeEntry } from "../../core/raft/entry.ts";
@@ -19,6 +20,7 @@ import { readSelected } from "../../backup/reading/read-backup.ts";
 import { findTimeline } from "../../backup/reading/select-timeline.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import { writeInitialState } from "../bootstrap/initial-state.ts";
+import { durableFiles } from "../bootstrap/directory/durable-files.ts";
 import { ORIGIN_FILE } from "../bootstrap/directory/file-names.ts";
 import { isDirectory, memberPathsOf } from "../bootstrap/directory/member-directory.ts";
 import { withLockedDisk } from "../bootstrap/offline-disk.ts";
@@ -106,11 +108,6 @@ async function checkIsNotLate(
   );
 }
 
-/** A location is restored with its log archive, and a named backup as it is. */
-export function defaultRestorePoint(timeline: Timeline | null): "latest" | undefined {
-  return timeline === null || timeline.named ? undefined : "latest";
-}
-
 /** Reads and verifies the state that a restore would write. Rejects with OperatorError. */
 export async function readRestorable(
   from: string,
@@ -122,7 +119,9 @@ export async function readRestorable(
     throw new OperatorError(
       `${flagOf("to", options)} needs the location of --backup-to, and ${from} has no backups`,
     );
-  const to = options.to ?? defaultRestorePoint(timeline);
+  // A location is restored with its log archive, and a named backup as it is.
+  const hasArchive = timeline !== null && !timeline.named && timeline.listing.parts.length > 0;
+  const to = options.to ?? (hasArchive ? "latest" : undefined);
   const content = await readSelected(from, timeline, { ...options, to });
   const { store, earlyEnd } = content;
   if (earlyEnd) options.onWarning?.(`${earlyEnd}: any later write is lost`);
@@ -157,6 +156,7 @@ export async function writeRestored(
   };
   const meta = { ...backedUp, configuration: identity.bootstrap };
   await withLockedDisk(config.dataDir, async (disk) => {
+    removeUnusedIdentity(disk, config.dataDir);
     checkIsEmpty(disk, config.dataDir);
     await writeOrigin(disk, originOf(content, keepRevisions));
     const log = keepRevisions
@@ -213,6 +213,15 @@ export function revisionBumpEntry(
   const revision = Math.max(from + FIXED_RULES.bumpMin, byClock);
   const data = encodeCommand({ type: "bump", revision });
   return makeEntry({ ...position, kind: "command", data });
+}
+
+/** A first start that the backups have refused leaves only an identity, with which it never ran. */
+function removeUnusedIdentity(disk: Disk, dataDir: string): void {
+  const [only, ...others] = disk.list();
+  const identity = only === IDENTITY_FILE && others.length === 0 ? readIdentity(disk) : null;
+  if (identity?.joined === false && identity.since === 0) {
+    durableFiles.remove(join(dataDir, IDENTITY_FILE));
+  }
 }
 
 function checkIsEmpty(disk: Disk, dataDir: string): void {
