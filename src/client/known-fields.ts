@@ -30,7 +30,11 @@ const WRITE_CONDITIONS = allTo(OR_ZERO, ["ifVersion", "ifRevision"]);
 const LOCK: OwnObject = { marks: ["throwIfLost"], unused: ["name", "token", "guard"] };
 const ENTRY: OwnObject = {
   marks: ["createRevision", "modRevision"],
-  unused: ["value", "bytes", "version", "createRevision", "modRevision", "lease", "ttlMs"],
+  unused: [
+    ...["value", "bytes", "version", "createRevision", "modRevision", "lease", "ttlMs"],
+    // The event of a put, and an entry that is followed, have these too.
+    ...["type", "revision", "previous"],
+  ],
 };
 const CHILD: OwnObject = { marks: ["isKey"], unused: ["isKey", "keys", "bytes", "historyBytes"] };
 const QUOTA: OwnObject = {

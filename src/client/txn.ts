@@ -20,6 +20,7 @@ import {
   type EntryJson,
   entryFromJson,
   entryOrNull,
+  OMITTED_BYTES,
   validateEncoding,
   validateLeaseId,
   type Metadata,
@@ -216,6 +217,9 @@ function operationJson(name: string, operation: Operation): OperationJson {
 /** A program may pass an entry that it has read. Its text is not exact if the value is binary. */
 function withExactValue(put: PutOperation): PutOperation {
   const { value, bytes } = put as PutOperation & Partial<Pick<Entry, "bytes">>;
+  if (bytes === OMITTED_BYTES && value === "") {
+    throw new TypeError("this entry has no value to write: read it without keysOnly");
+  }
   if (bytes === undefined || isUtf8(bytes)) return put;
   return value === Buffer.from(bytes).toString() ? { ...put, value: bytes } : put;
 }
@@ -244,10 +248,12 @@ function valueJson({ value, encoding }: ValueEncoding & { readonly value: Value 
   return { ...valueToJson(value), ...(isBase64 && { encoding }) };
 }
 
-function prev({ previous }: { readonly previous?: boolean }): {
+function prev(operation: { readonly previous?: boolean }): {
   readonly prev: boolean | undefined;
 } {
-  return { prev: optional(validateBoolean, "previous", previous) };
+  // In the event of a put, `previous` is the earlier entry, and not a request for it.
+  if ("type" in operation && typeof operation.previous === "object") return { prev: undefined };
+  return { prev: optional(validateBoolean, "previous", operation.previous) };
 }
 
 /** Whether the counts of a result show that it lacks values that the operation has requested. */

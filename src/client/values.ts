@@ -55,9 +55,12 @@ export interface EntryJson extends KeyJson, MetadataJson {
   readonly ttl_ms?: number;
 }
 
+/** The `bytes` of every entry that was listed without its value. */
+export const OMITTED_BYTES = Buffer.alloc(0);
+
 export function entryFromJson(json: EntryJson): Entry {
   const { value = "", encoding = "utf8", lease, ttl_ms } = json;
-  const bytes = Buffer.from(value, encoding);
+  const bytes = json.value === undefined ? OMITTED_BYTES : Buffer.from(value, encoding);
   return {
     ...namedKeyFromJson(json),
     value: encoding === "utf8" ? value : bytes.toString("utf8"),

@@ -2,6 +2,7 @@
 import { inspect } from "node:util";
 import { runInNewContext } from "node:vm";
 import { beforeEach, describe, expect, onTestFinished, test } from "vitest";
+import { entryFromJson } from "../../src/client/values.ts";
 import { QuorateClient } from "../../src/client/index.ts";
 import {
   CALLS,
@@ -395,6 +396,21 @@ describe("a transaction", () => {
       success: [{ put }, { delete: { key: "k" } }, { get: { key: "k" } }],
       failure: [],
     });
+  });
+
+  test("takes the event of a put as an operation", async () => {
+    const event = { ...entry, type: "put", revision: 2, previous: { ...entry } };
+    await errorOf("client.txn", [{ success: [{ put: event }, { delete: event }, { get: event }] }]);
+    const others = [{ delete: { key: "k" } }, { get: { key: "k" } }];
+    expect(JSON.parse(sent[0].body).success).toEqual([{ put }, ...others]);
+  });
+
+  test("refuses to write an entry that was listed without its value", async () => {
+    const listed = entryFromJson({ key: "k", version: 1, create_revision: 2, mod_revision: 2 });
+    const error = await errorOf("client.txn", [{ success: [{ put: listed }] }]);
+    expect(String(error)).toMatch(/^TypeError.*keysOnly/);
+    await errorOf("client.txn", [{ success: [{ put: { ...listed, value: "v" } }] }]);
+    expect(sent.map(({ body }) => JSON.parse(body).success)).toEqual([[{ put }]]);
   });
 
   test("writes the exact bytes of an entry, unless its value was replaced", async () => {

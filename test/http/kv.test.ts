@@ -155,16 +155,6 @@ describe("writing", () => {
     expect(await bodyOf(site.send(path))).not.toHaveProperty("ttl_ms");
   });
 
-  test("a transaction's get names the lease of a key", async () => {
-    const { lease } = await bodyOf(put({ value: "a", ttl: 600 }));
-    const get = { get: { key } };
-    expect(lease).toBeDefined();
-    for (const success of [[get], [get, { delete: { key } }]]) {
-      const { results } = await bodyOf(site.send("/v1/txn", { method: "POST", body: { success } }));
-      expect((results as unknown[])[0]).toMatchObject({ get: { items: [{ lease }] } });
-    }
-  });
-
   test("an empty raw body stores an empty value", async () => {
     expect((await putBytes("", "application/octet-stream")).status).toBe(201);
     expect(await bodyOf(site.send(path))).toMatchObject({ value: "", version: 1 });

@@ -80,7 +80,8 @@ test.skipIf(!hasEtcdctl)("a gRPC client gets the remedies too", async () => {
   const [node] = cluster.members;
   startExposed(node);
   await node.process.waitForLog(REMEDIES);
-  const flags = ["--endpoints", tlsUrlOf(node), "--insecure-skip-tls-verify"];
+  const tls = ["--insecure-transport=false", "--insecure-skip-tls-verify"];
+  const flags = ["--endpoints", tlsUrlOf(node), ...tls];
   const { status, stderr } = spawnSync("etcdctl", [...flags, "put", "k", "v"]);
   expect([status, String(stderr)]).toEqual([1, expect.stringMatching(REMEDIES)]);
 });
