@@ -270,7 +270,7 @@ test("a member that lost its data rejoins with --join, and counts toward the quo
   await until("n4 is ready", () => n4.isReady());
 });
 
-test("a wiped bootstrap node forms a separate cluster unless it is given --join", async () => {
+test("a wiped bootstrap node refuses clients once its peers call, and needs --join", async () => {
   const cluster = await start({ size: 1 });
   const founder = first(cluster.members);
   const [n2, n3] = [await cluster.createJoiner("n2"), await cluster.createJoiner("n3")];
@@ -284,16 +284,15 @@ test("a wiped bootstrap node forms a separate cluster unless it is given --join"
   await until("the founder forms its own cluster", () => founder.isReady());
   for (let at = 0; at < 9; at++) await put(founder, `stray/${at}`, "v");
   for (const member of [n2, n3]) member.start();
-  await cluster.ready();
+  await until("n2 is ready", () => n2.isReady());
   expect(await get(n2, "k")).toBe("v");
   expect(await get(n2, "stray/8")).toBe("");
-  expect(await get(founder, "k")).toBe("");
-  const said = n2.process.messages("error").join("\n");
-  expect(said).toMatch(/refused: n1 at http:\S+ belongs to another cluster/);
+  await n2.process.waitForLog(/refused: n1 at http:\S+ belongs to another cluster/);
 
   await founder.process.waitForLog(
     /nodes of another cluster \(\w+\) treat this node as their member n1/,
   );
+  await expect(get(founder, "k")).rejects.toThrow("NOT_READY");
 
   await founder.kill();
   founder.wipe();
