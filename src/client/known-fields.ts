@@ -31,9 +31,17 @@ const LOCK: OwnObject = { marks: ["throwIfLost"], unused: ["name", "token", "gua
 const ENTRY: OwnObject = {
   marks: ["createRevision", "modRevision"],
   unused: [
-    ...["value", "bytes", "version", "createRevision", "modRevision", "lease", "ttlMs"],
+    "value",
+    "bytes",
+    "version",
+    "createRevision",
+    "modRevision",
+    "lease",
+    "ttlMs",
     // The event of a put, and an entry that is followed, have these too.
-    ...["type", "revision", "previous"],
+    "type",
+    "revision",
+    "previous",
   ],
 };
 const CHILD: OwnObject = { marks: ["isKey"], unused: ["isKey", "keys", "bytes", "historyBytes"] };
