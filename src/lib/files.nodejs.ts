@@ -1,5 +1,13 @@
 /** File operations that the server and the command line share. */
-import { closeSync, fsyncSync, mkdirSync, openSync, type PathLike } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  type PathLike,
+  statSync,
+} from "node:fs";
 import { open } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 
@@ -49,4 +57,9 @@ export function createDirectory(path: string, sync: (parent: string) => void): v
   const first = mkdirSync(last, { recursive: true, mode: 0o700 });
   if (first === undefined) return;
   for (let made = last; made.length >= first.length; made = dirname(made)) sync(dirname(made));
+}
+
+/** Whether the path exists and is a regular file. */
+export function isFile(path: string): boolean {
+  return existsSync(path) && statSync(path).isFile();
 }

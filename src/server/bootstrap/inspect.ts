@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { SnapshotReader } from "../../core/kv/snapshot/reader.ts";
 import { must } from "../../lib/assert.ts";
 import { catchMalformed, NewerFormatError } from "../../lib/bytes.ts";
+import { isFile } from "../../lib/files.nodejs.ts";
 import { isRecovering } from "../../core/raft/recovering.ts";
 import type { ReadableDisk } from "../../core/storage/disk.ts";
 import { ReadOnlyNodeDisk } from "../../core/storage/disk.nodejs.ts";
@@ -31,7 +32,6 @@ import { type Action, decide, type NodeFacts } from "./diagnosis/decision.ts";
 import { checkDirectory } from "./diagnosis/report.ts";
 import { nodeDirectoryOf } from "./directory/data-directory.ts";
 import { classifyNodeFiles } from "./directory/file-names.ts";
-import { isFile } from "./directory/member-directory.ts";
 
 /** A snapshot file without damage, and the revisions that it covers. */
 interface InspectedSnapshot extends SnapshotFile {

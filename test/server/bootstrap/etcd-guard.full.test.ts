@@ -3,8 +3,8 @@ import { spawnSync } from "node:child_process";
 import { cpSync, existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
+import { isFile } from "../../../src/lib/files.nodejs.ts";
 import {
-  isFile,
   memberPathsOf,
   retireEtcdData,
 } from "../../../src/server/bootstrap/directory/member-directory.ts";

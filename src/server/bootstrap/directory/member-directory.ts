@@ -263,11 +263,6 @@ function isEmptyDirectory(path: string): boolean {
   return isDirectory(path) && readdirSync(path).length === 0;
 }
 
-/** Whether the path is a regular file. etcd's database is one, and the guard is not. */
-export function isFile(path: string): boolean {
-  return existsSync(path) && statSync(path).isFile();
-}
-
 /** The sorted entries of a directory, or none if it does not exist. */
 export function listDirectory(path: string): string[] {
   return isDirectory(path) ? readdirSync(path).toSorted() : [];

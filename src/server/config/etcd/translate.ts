@@ -1,9 +1,9 @@
 /** Translates etcd's flags, variables and YAML file into a Quorate configuration. */
-import { existsSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { nodeIdFromName } from "../../../service/cluster/member-names.ts";
 import { VALUE_BYTES_MAX } from "../../../core/kv/mvcc/key.ts";
 import { LONG_TXN_LENGTH_MAX } from "../../../core/kv/commands/operation.ts";
+import { isFile } from "../../../lib/files.nodejs.ts";
 import { readTextFile, trimEnvValue } from "../../../lib/text.nodejs.ts";
 import { UNIT_MS } from "../../../lib/parse.ts";
 import { ETCD_BEHAVIOR } from "../compatibility.ts";
@@ -51,6 +51,7 @@ export function translate(input: EtcdInput, env: Environment): TranslationResult
   };
   const name = to.get("name")?.text ?? "default";
   const dataDir = (to.get("data-dir") ?? own("dataDir"))?.text ?? `${name}.etcd`;
+  // `member/snap/db` is a directory once Quorate has prepared `member/`, even if it has no data.
   to.isFirstStart = !MEMBER_DATA.some((each) => isFile(join(dataDir, each)));
   to.set("name", nodeIdFromName(name), "name");
   to.set("dataDir", dataDir, "data-dir");
@@ -84,11 +85,6 @@ export function translate(input: EtcdInput, env: Environment): TranslationResult
     if (error instanceof ConfigError) error.message = withEtcdFlags(error.message);
     throw error;
   }
-}
-
-/** `member/snap/db` is a directory once Quorate has prepared `member/`, even if it has no data. */
-function isFile(path: string): boolean {
-  return existsSync(path) && statSync(path).isFile();
 }
 
 /** Replaces the flags of `quorate serve` in a message by those of etcd, or else by variables. */
