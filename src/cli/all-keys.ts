@@ -3,15 +3,13 @@
  * unset variable of a script.
  */
 import { Argument, InvalidArgumentError, Option } from "commander";
+import { nonEmptyParser } from "./argument-parsers.ts";
 
 export interface AllKeysFlag {
   readonly allKeys?: true;
 }
 
-export function readPrefix(text: string): string {
-  if (text !== "") return text;
-  throw new InvalidArgumentError("It must not be empty. To select all keys, use --all-keys.");
-}
+export const readPrefix = nonEmptyParser("To select all keys, use --all-keys.");
 
 /** The argument that `allKeysOption` replaces. */
 export function prefixArgument(): Argument {

@@ -13,9 +13,14 @@ export const readTtl = durationParser({ minMs: TTL_MIN_MS, maxMs: 100 * 366 * 86
 const KINDS: readonly WatchEventKind[] = ["put", "delete", "expire"];
 
 /** Parses a key or a lock name, which must not be empty. */
-export function readName(text: string): string {
-  if (text !== "") return text;
-  throw new InvalidArgumentError("It must not be empty.");
+export const readName = nonEmptyParser();
+
+/** Returns a parser that refuses an empty text. `advice` is added to the error message. */
+export function nonEmptyParser(advice = ""): (text: string) => string {
+  return (text) => {
+    if (text !== "") return text;
+    throw new InvalidArgumentError(`It must not be empty. ${advice}`.trimEnd());
+  };
 }
 
 /**

@@ -9,7 +9,7 @@ import {
   selectedPrefix,
 } from "../all-keys.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { onlyOnce, readName } from "../argument-parsers.ts";
+import { nonEmptyParser, onlyOnce, readName } from "../argument-parsers.ts";
 import { describeRights } from "../permission-text.ts";
 import {
   addSubcommand,
@@ -42,6 +42,8 @@ interface RangeFlags extends CommonOptions, AllKeysFlag {
 type Right = Permission["right"];
 
 const RIGHTS: readonly Right[] = ["read", "write", "readwrite"];
+
+const readEnd = nonEmptyParser("For an open range, use --to-last-key.");
 
 export function addUserCommands(program: Command): void {
   addUsers(program.command("user").description("Manage users and their roles."));
@@ -175,11 +177,6 @@ function withRange(command: Command): Command {
     .addOption(new Option("--exact", "select this one key, not a prefix").conflicts("end"))
     .addOption(end.argParser(onlyOnce(readEnd)))
     .addOption(toLastKey.conflicts(["exact", "end"]));
-}
-
-function readEnd(text: string): string {
-  if (text !== "") return text;
-  throw new InvalidArgumentError("It must not be empty. For an open range, use --to-last-key.");
 }
 
 function rangeOf(given: string | undefined, flags: RangeFlags): PermissionRange {

@@ -1,9 +1,9 @@
 /** `quorate import etcd`: copies the data of a running etcd cluster. */
-import { type Command, InvalidArgumentError, Option } from "commander";
+import { type Command, Option } from "commander";
 import { completeEndpoint, parseEndpoint } from "../../client/endpoint.ts";
 import type { TlsOptions } from "../../client/tls-options.ts";
 import { resolveUserAndPassword } from "../credentials.ts";
-import { onlyOnce, readEndpoints } from "../argument-parsers.ts";
+import { nonEmptyParser, onlyOnce, readEndpoints } from "../argument-parsers.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "../session.ts";
 import { readTlsFiles } from "../tls-flags.ts";
 
@@ -19,6 +19,9 @@ interface ImportFlags extends CommonOptions {
 }
 
 const ETCD_PORT = 2379;
+
+/** An unset variable of a script must not extend `--delete-extra` to all keys. */
+const readPrefix = nonEmptyParser("To import all keys, omit --prefix.");
 
 const NOTES = `
 Keys keep their revisions, versions and leases, and users their passwords. If etcd needs a user, it
@@ -66,12 +69,6 @@ export function addEtcdImport(group: Command): void {
       const sendsPassword = Boolean(flags.fromUser);
       return withSession({ ...flags, sendsPassword }, "write", (session) => run(session, flags));
     });
-}
-
-/** An unset variable of a script must not extend `--delete-extra` to all keys. */
-function readPrefix(text: string): string {
-  if (text !== "") return text;
-  throw new InvalidArgumentError("It must not be empty. To import all keys, omit --prefix.");
 }
 
 async function run(session: Session, flags: ImportFlags): Promise<number> {
