@@ -152,7 +152,7 @@ const OTHER_NUMBERS = {
     "mvcc/usage.ts: SEEK_STEPS VERSION_STEPS",
     "prefix-growth.ts: QUOTA_STEPS",
     "commands/txn-reader.ts: SEEK_STEPS",
-    "commands/replay-reader.ts: SEEK_STEPS RANGES_PER_STEP",
+    "commands/replay-reader.ts: RANGES_PER_STEP",
     "mvcc/retention.ts: SAMPLE_MS SAMPLES_MAX OUTSTANDING_FACTOR",
     "mvcc/large-deletes.ts: LISTED_BYTES_MIN",
     "mvcc/wall-clocks.ts: CLOCK_SKEW_MS LOOK_BACK AGREEMENT_SHARE",

@@ -17,11 +17,10 @@ import { FIXED_RULES } from "../rules.ts";
 import type { PlainCommand } from "./command.ts";
 import type { Operation, Txn } from "./operation.ts";
 import type { OperationResult, SuccessResult, TxnResult } from "./result.ts";
+import { SEEK_STEPS } from "./txn-reader.ts";
 
 type Items = Omit<RangeResult, "count">;
 
-/** The cost of seeking to a range, in steps. */
-const SEEK_STEPS = 16;
 /** Comparing a key with this many ranges costs one step. */
 const RANGES_PER_STEP = 16;
 
@@ -95,7 +94,7 @@ export class ReplayReader {
       }
       case "get": {
         if (cached.type !== "get") return null;
-        // The cache sets `more` for every get that has returned items.
+        // In a cached result, `more` is true if the original response contained items.
         if (!cached.more) return cached;
         const found = yield* this.query(operation);
         return found === null || found.items.length === 0 ? null : { ...cached, ...found };

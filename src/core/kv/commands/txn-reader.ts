@@ -21,7 +21,7 @@ import type { TxnProblem } from "./txn.ts";
 import type { KeyValue } from "../mvcc/version.ts";
 
 /** The cost of seeking to a range, in steps. */
-const SEEK_STEPS = 16;
+export const SEEK_STEPS = 16;
 
 /** Reads one transaction. The caller must keep its revision pinned. */
 export class TxnReader {
