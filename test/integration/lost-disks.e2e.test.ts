@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { recover } from "../../src/server/offline/recover.ts";
 import { readRestorable, restore } from "../../src/server/offline/restore.ts";
+import { quorate } from "../cli/run.ts";
 import { call, get, put } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
@@ -274,4 +275,31 @@ test("a restore has the archived writes, and its last entry pins that state", as
   expect(await restoreAs("b", first.file, exact)).toEqual(first);
   await expect(readRestorable(first.file, { ...exact, lastEntry: 1e6 })).rejects.toThrow(/ends/);
   expect((await readRestorable(first.file, {})).store.liveKeys).toBe(0);
+});
+
+test("the --to that a restore prints gives the other members the same state", async () => {
+  const { cluster, folder, settings } = await create(1, true);
+  const [n1] = cluster.members;
+  n1.start(settings);
+  await cluster.ready();
+  await untilArchived(folder, n1);
+  await put(n1, "key", "precious");
+  await untilArchived(folder, n1);
+  const members = ["a", "b", "c"].map((name) => `${name}=http://${name}.test:5001`).join(",");
+  const restoreAs = async (name, ...args) => {
+    const member = ["--name", name, "--data-dir", join(cluster.folder, name)];
+    const result = await quorate(["restore", ...args, ...member, "--initial-cluster", members]);
+    expect(result.code, result.stderr).toBe(0);
+    return result.stdout;
+  };
+  const text = await restoreAs("a", folder, "--output", "table");
+  const [, file, to] = /Restore every other member from (\S+) with --to (\w+)/.exec(text);
+
+  await put(n1, "later", "1");
+  await untilArchived(folder, n1);
+  const b = JSON.parse(await restoreAs("b", file, "--to", to, "--output", "json"));
+  expect(b).toMatchObject({ file, to, keys: 1 });
+  expect(text).toContain(`revision ${b.revision}, 1 keys`);
+  const c = JSON.parse(await restoreAs("c", b.file, "--to", b.to, "--output", "json"));
+  expect(c).toEqual({ ...b, name: "c", data_dir: join(cluster.folder, "c") });
 });
