@@ -28,7 +28,7 @@ export interface KeyState {
   readonly lease: KeyLease | null;
 }
 
-/** A key belongs to a lock or an election, or it cannot be told from one that does. */
+/** `lock`: the key belongs to a lock or an election. `maybe_lock`: its name is ambiguous. */
 export type LockReason = "lock" | "maybe_lock";
 
 /** Why a key is left as it is. `lease_ended` means that it would have expired. */

@@ -33,8 +33,8 @@ export async function planImport(
     const last = keys.lastOf(key);
     return last === null || (!last.isLive && last.revision <= revision);
   });
-  // Only etcd's history proves that a key is a copy. After a compaction, a key that etcd has
-  // deleted cannot be told from one of the target's own.
+  // A target key that etcd no longer has counts as imported only if it matches etcd's history.
+  // Compaction removes deleted keys from that history, so they count as foreign.
   const foreign = new Set([...present.keys()].filter((key) => keys.lastOf(key)?.isLive !== true));
   for (const record of foreign.size > 0 ? keys.records() : []) {
     if (record.value !== null && foreign.has(record.key) && isPresent(record)) {
