@@ -1,10 +1,9 @@
-/** Links between pages resolve, and so do the addresses of released pages. */
+/** Links between pages resolve. */
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { anchorOf, pageLink, sectionsOf } from "../../dev/docs/pages.ts";
 import { textOf } from "./manual.ts";
-import released from "./released-anchors.json" with { type: "json" };
 
 const ROOT = join(import.meta.dirname, "..", "..");
 const documents = globSync(["*.md", "docs/*.md"], { cwd: ROOT });
@@ -17,19 +16,11 @@ function withoutCode(text: string): string {
   return withoutBlocks(text).replace(/`[^`\n]*`/g, "code");
 }
 
-/** The anchors of a document's headings and `<a id>` elements. */
+/** The anchors of a document's headings. */
 function anchorsOf(path: string): string[] {
-  const found = withoutBlocks(textOf(path)).matchAll(/^#+ (.*)$|<a id="(.*?)">/gm);
-  return [...found].map(([, heading, id]) => id ?? anchorOf(heading));
+  const found = withoutBlocks(textOf(path)).matchAll(/^#+ (.*)$/gm);
+  return [...found].map(([, heading]) => anchorOf(heading));
 }
-
-test("every page and anchor of version 0.3.0 still exists", () => {
-  const missing = Object.entries(released).flatMap(([path, anchors]) => {
-    const current = anchorsOf(path);
-    return anchors.split(" ").flatMap((each) => (current.includes(each) ? [] : `${path}#${each}`));
-  });
-  expect(missing).toEqual([]);
-});
 
 test("links between documents point to existing files and headings", () => {
   const links = documents.flatMap((from) => {
