@@ -27,12 +27,12 @@ cluster = $(if $(or $(is_dir_set),$(shell $(processes) hello >/dev/null 2>&1 && 
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-slow test-docker test-e2e test-oldest test-cluster test-full coverage format build release release-check audit clean sim sim-liveness sim-archive chaos soak drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage bench-wear screenshots proto site site-preview npm docker force
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-slow test-docker test-e2e test-oldest test-cluster test-full coverage format build release release-check audit clean sim sim-liveness sim-archive chaos soak drills power fuzz model mutants bench screenshots proto site site-preview npm docker force
 
 ##@ Setup
 
 help: ## List the targets
-	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / && !/^bench-/ { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 install: $(stamp) ## Install the pinned dependencies if they are missing or outdated
 
@@ -98,25 +98,27 @@ docker:
 ##@ Checks and tests
 
 format: $(stamp) ## Format the sources in place
-	npm run format
+	$(pinned) biome format --write .
 
 quick: $(stamp) ## Check types, lint and unit tests of changed files: make quick SINCE=main
 	@$(pinned) node dev/quick.ts $(SINCE)
 
 check: $(stamp) ## Check format, types, lint and imports, then run `make test` and `make test-slow`
-	npm run check
+	npm run check:static
+	@$(MAKE) test
+	@$(MAKE) test-slow
 
 test: $(stamp) ## Run the in-process tests and a smoke set of real processes
 	npm test
 
 test-slow: $(stamp) ## Run the tests of modules that take too long for `make test`
-	npm run test:slow
+	$(pinned) vitest run --project slow
 
 test-docker: docker $(stamp) ## Kill, partition and replace the containers of a cluster
-	TEST_NEEDS_DOCKER=true npm run test:docker
+	TEST_NEEDS_DOCKER=true $(pinned) vitest run --project e2e --reporter verbose test/docker/
 
 test-e2e: $(stamp) ## Test real processes, the command line, the browser and containers
-	npm run test:e2e
+	$(pinned) vitest run --project "e2e*"
 
 oldest := dev/oldest-node
 $(oldest)/$(stamp): $(oldest)/package-lock.json $(call force_without_node,$(oldest)) | npm
@@ -190,32 +192,12 @@ power: $(stamp) ## Simulate power failures on real file systems: make power CYCL
 
 ##@ Benchmarks
 
-bench: $(stamp) ## Benchmark three nodes. docs/BENCHMARKS.md lists bench-etcd and the other benchmarks
-	@node_modules/.bin/node bench/main.ts
-
-bench-etcd: $(stamp) ## Benchmark three nodes against three etcd nodes: make bench-etcd ROUNDS=3
-	@node_modules/.bin/node bench/etcd/main.ts
-
-bench-scaling: $(stamp) ## Measure how CPU and memory grow from N to 10 N keys, watches, users and more
-	@node_modules/.bin/node bench/scaling.ts
-
-bench-protected: $(stamp) ## Measure the cost of TLS and authentication in Quorate and etcd
-	@node_modules/.bin/node bench/etcd/protected.ts
-
-bench-archive: $(stamp) ## Measure what the log archive costs in write rate
-	@node_modules/.bin/node bench/archive.ts
-
-bench-location: $(stamp) ## Measure listing, pruning and inspecting a location with 60,000 parts
-	@node_modules/.bin/node bench/location.ts
-
-bench-usage: $(stamp) ## Measure what du, the traffic counters and prefix quotas cost
-	@node_modules/.bin/node bench/usage.ts
-
-bench-wear: $(stamp) ## Measure a member's disk writes at its device: make bench-wear SECONDS=120
-	@node_modules/.bin/node bench/wear.ts
-
-bench-capacity: $(stamp) ## Fill nodes with gigabytes: make bench-capacity ONLY=cluster MIB=512
-	@node_modules/.bin/node bench/capacity/main.ts
+benchmarks = main etcd protected scaling archive location usage wear capacity
+# Only the command line sets NAME, because some systems have such an environment variable.
+bench: NAME = main
+bench: $(stamp) ## Benchmark three nodes, or run a benchmark of docs/BENCHMARKS.md: make bench NAME=etcd
+	$(if $(filter $(NAME),$(benchmarks)),,$(error NAME must be one of: $(benchmarks)))
+	@node_modules/.bin/node $(firstword $(wildcard bench/$(NAME).ts bench/$(NAME)/main.ts bench/etcd/$(NAME).ts))
 
 ##@ Documentation
 

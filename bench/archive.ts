@@ -1,7 +1,7 @@
 /**
- * `make bench-archive`: measures what the log archive costs. Three clusters take turns under full
- * write load, and each round compares them with the one that has no archive. The log is archived
- * every second, so that the work falls within a short load.
+ * `make bench NAME=archive`: measures what the log archive costs. Three clusters take turns under
+ * full write load, and each round compares them with the one that has no archive. The log is
+ * archived every second, so that the work falls within a short load.
  */
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";

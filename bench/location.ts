@@ -1,5 +1,5 @@
 /**
- * `make bench-location`: builds backup folders of 6,000 and 60,000 parts. It measures how long
+ * `make bench NAME=location`: builds backup folders of 6,000 and 60,000 parts. It measures how long
  * `quorate inspect` takes, and the longest turn of the event loop in a poll, a survey and a prune.
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";

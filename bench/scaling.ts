@@ -1,7 +1,7 @@
 /**
- * `make bench-scaling`: checks how cost grows with size. Each case builds N items and then uses
- * each of them, at N and at 10 N. CPU time and memory may grow as n log n. A linear scan per item
- * shows as a factor near 100. Arguments select cases by a part of their names.
+ * `make bench NAME=scaling`: checks how cost grows with size. Each case builds N items and then
+ * uses each of them, at N and at 10 N. CPU time and memory may grow as n log n. A linear scan per
+ * item shows as a factor near 100. Arguments select cases by a part of their names.
  */
 import { memoryInUse } from "../test/support/memory-in-use.ts";
 import { median } from "./median.ts";

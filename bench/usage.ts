@@ -1,6 +1,6 @@
 /**
- * `make bench-usage`: measures whether `du` on a million keys delays writes, and what the traffic
- * counters and 100 prefix quotas cost a put.
+ * `make bench NAME=usage`: measures whether `du` on a million keys delays writes, and what the
+ * traffic counters and 100 prefix quotas cost a put.
  */
 import { QuorateClient } from "../src/client/index.ts";
 import { Traffic } from "../src/service/cluster/traffic.ts";

@@ -1,8 +1,8 @@
 /**
- * `make bench-wear`: measures the bytes that a member writes to its device, in Quorate and etcd.
- * Each member has its own ext4 file system, so the journal counts too. A loop device slows writes
- * down, so nothing is timed here. The counter in `/proc/<pid>/io` is no substitute: for small
- * writes, it reports several times what reaches the device.
+ * `make bench NAME=wear`: measures the bytes that a member writes to its device, in Quorate and
+ * etcd. Each member has its own ext4 file system, so the journal counts too. A loop device slows
+ * writes down, so nothing is timed here. The counter in `/proc/<pid>/io` is no substitute: for
+ * small writes, it reports several times what reaches the device.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";

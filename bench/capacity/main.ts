@@ -2,7 +2,7 @@
  * How much data nodes hold, in how much memory, and how long they take to move it.
  *
  * ```
- * make bench-capacity [ONLY=cluster|single] [MIB=256]
+ * make bench NAME=capacity [ONLY=cluster|single] [MIB=256]
  * ```
  *
  * At full size it needs 10 GiB of memory and 20 GiB of disk. It exits with 1 if there was an

@@ -1,7 +1,7 @@
 /**
- * `make bench-etcd`: compares three nodes of Quorate with three of etcd, running alternately. It
- * prints the median round of each figure, and the range of all `ROUNDS` ratios, as Markdown.
- * It plots the ratios in `bench-ratios.svg`.
+ * `make bench NAME=etcd`: compares three nodes of Quorate with three of etcd, running alternately.
+ * It prints the median round of each figure, and the range of all `ROUNDS` ratios, as Markdown. It
+ * plots the ratios in `bench-ratios.svg`.
  *
  * docs/BENCHMARKS.md lists the variables. The HTTP scenarios compare Quorate's own API with etcd's
  * JSON gateway, and with Consul if it is installed. All others use gRPC.

@@ -1,8 +1,8 @@
 /**
- * `make bench-protected`: measures the cost of TLS and authentication on persistent connections, in
- * Quorate and in etcd, and the effect of a login storm on other clients. An open and a protected
- * cluster get the load alternately. It reports the medians of `ROUNDS` rounds, after one warm-up
- * round.
+ * `make bench NAME=protected`: measures the cost of TLS and authentication on persistent
+ * connections, in Quorate and in etcd, and the effect of a login storm on other clients. An open
+ * and a protected cluster get the load alternately. It reports the medians of `ROUNDS` rounds,
+ * after one warm-up round.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { median } from "../median.ts";

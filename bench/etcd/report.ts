@@ -1,4 +1,4 @@
-/** Formats the results of `make bench-etcd` as the tables of docs/BENCHMARKS.md. */
+/** Formats the results of `make bench NAME=etcd` as the tables of docs/BENCHMARKS.md. */
 import type { Figure, Figures, Scenario, Stage } from "./scenarios.ts";
 
 /** The figures of a scenario in each round. */

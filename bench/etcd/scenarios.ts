@@ -1,4 +1,4 @@
-/** What `make bench-etcd` measures, and the goals. */
+/** What `make bench NAME=etcd` measures, and the goals. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ServerCluster } from "./cluster.ts";
 import { measureFarMember, measureSlowFollower, readAtFollower } from "./follower.ts";

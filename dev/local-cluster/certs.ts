@@ -23,7 +23,7 @@ export class DevCerts {
       });
       this.agent = new Agent({ connect: { ca, cert, key } });
     } catch (cause) {
-      const create = `npm run --silent quorate -- certs create --dir ${folder}`;
+      const create = `dev/bin/quorate certs create --dir ${folder}`;
       const who = "n1=127.0.0.1 n2=127.0.0.1 n3=127.0.0.1 root";
       throw new Error(`${folder} has no certificates: ${create} ${who}`, { cause });
     }

@@ -1,4 +1,4 @@
-/** `npm run openapi`: regenerates docs/openapi.json from the routes. */
+/** Regenerates docs/openapi.json from the routes, as a part of `npm run docs`. */
 import { writeFileSync } from "node:fs";
 import packageJson from "../../package.json" with { type: "json" };
 import { openApiDocument } from "./document.ts";

@@ -1,4 +1,4 @@
-/** The checks that `make bench-etcd` applies to its reads at a follower. */
+/** The checks that `make bench NAME=etcd` applies to its reads at a follower. */
 import { expect, test } from "vitest";
 import { checkDelay } from "../../bench/etcd/follower.ts";
 import { underOneLeader } from "../../bench/etcd/loads.ts";

@@ -1,4 +1,4 @@
-/** The tables of `make bench-etcd`. */
+/** The tables of `make bench NAME=etcd`. */
 import { expect, test } from "vitest";
 import { missedGoals, type Result, tablesOf } from "../../bench/etcd/report.ts";
 import { type Figures, STAGES } from "../../bench/etcd/scenarios.ts";

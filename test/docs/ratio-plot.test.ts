@@ -21,7 +21,7 @@ test("each row of the README's table has the figures of a benchmark", () => {
   for (const figures of rows) expect(textOf("docs/BENCHMARKS.md")).toContain(figures);
 });
 
-test("the page has every row that make bench-etcd prints", () => {
+test("the page has every row that make bench NAME=etcd prints", () => {
   const results = STAGES.flatMap((stage) =>
     stage.scenarios.map((scenario) => {
       const figures = ["cpu", ...Object.keys(scenario.goals)];

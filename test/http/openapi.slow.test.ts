@@ -64,7 +64,7 @@ describe("the OpenAPI document", () => {
     const { status, text } = await site.send("/openapi.json");
     expect(status).toBe(200);
     const isCurrent = text.trim() === JSON.stringify(document);
-    expect(isCurrent, "docs/openapi.json is out of date: run npm run openapi").toBe(true);
+    expect(isCurrent, "docs/openapi.json is out of date: run npm run docs").toBe(true);
   });
 
   test("is served locally, even during startup and shutdown", async () => {

@@ -1,4 +1,4 @@
-/** Runs a seeded sample of `npm run largest`. */
+/** Runs a seeded sample of the requests in max-size-requests.ts. */
 import { expect, test } from "vitest";
 import { Prng } from "../../support/prng.ts";
 import { runLargest } from "./max-size-requests.ts";

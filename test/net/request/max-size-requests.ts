@@ -1,7 +1,7 @@
 /**
- * Sends many concurrent maximum-size requests to a node with a 256 MB heap. `npm run largest --
- * [clients] [seed] [stayMs] [name pattern]` covers every route and RPC. Blocking requests and the
- * largest headers use as many clients as the node accepts.
+ * Sends many concurrent maximum-size requests to a node with a 256 MB heap. As a program, with the
+ * arguments `[clients] [seed] [stayMs] [name pattern]`, it covers every route and RPC. Blocking
+ * requests and the largest headers use as many clients as the node accepts.
  */
 import { readFileSync } from "node:fs";
 import { get } from "node:http";

@@ -1,7 +1,7 @@
 /**
- * Checks a history file: `npm run check-history -- FILE [--html PAGE] [--ignore-revisions]
- * [--seconds N]`. Exits with 0 if it is linearizable, 1 if it is not, and 2 if there is no verdict
- * or the file is invalid.
+ * Checks a history file: `npx node test/verify/checker/main.ts FILE [--html PAGE]
+ * [--ignore-revisions] [--seconds N]`. Exits with 0 if it is linearizable, 1 if it is not, and 2 if
+ * there is no verdict or the file is invalid.
  */
 import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
@@ -24,7 +24,7 @@ interface Report {
   readonly involved?: readonly AnyOperation[];
 }
 
-const usage = "usage: check-history FILE [--html PAGE] [--ignore-revisions] [--seconds N]";
+const usage = "usage: main.ts FILE [--html PAGE] [--ignore-revisions] [--seconds N]";
 
 function main(): void {
   const { values, positionals } = parseArgs({
