@@ -24,9 +24,6 @@ COPY deploy/docker/healthy.sh /opt/quorate/
 RUN ln -s /opt/quorate/quorate.js /usr/local/bin/quorate \
     && ln -s /opt/quorate/quorate.js /usr/local/bin/etcd \
     && install -d -o node -g root -m 0770 /data
-# Commands written for 0.1.0 run `node dist/src/main.js` here.
-WORKDIR /app
-RUN ln -s /opt/quorate dist
 
 FROM ${ETCD_IMAGE} AS etcd-image
 

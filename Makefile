@@ -69,7 +69,6 @@ remove-node: $(stamp) ## Remove a node from the cluster of `make run`: make remo
 # One service is built first, so that the others find its layers in the cache. Docker's classic
 # builder would otherwise run every step for all of them at once.
 up: docker ## Run three nodes in containers on ports 4001 to 4003
-	@$(containers) note-old-volumes
 	@$(compose) build n1
 	@$(compose) $(if $(is_grown),$(five_nodes)) up --build --detach || \
 	{ echo "If a port is in use, stop make run, or choose others: make up CLIENT_PORT=6001"; exit 1; }

@@ -2,7 +2,7 @@
  * Builds the program into `dist`, as an npm package without dependencies. `npm run build` adds the
  * type declarations.
  */
-import { copyFileSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import about from "../../package.json" with { type: "json" };
 import { bundle } from "./bundle.ts";
@@ -16,14 +16,10 @@ const DIST = join(ROOT, "dist");
 rmSync(DIST, { recursive: true, force: true });
 await bundle(DIST);
 await bundleTesting(DIST);
-// Keep the paths that the program and the client had in 0.1.0.
-mkdirSync(join(DIST, "src/client"), { recursive: true });
-const main = '#!/usr/bin/env node\nimport "../quorate.js";\n';
-writeFileSync(join(DIST, "src/main.js"), main, { mode: 0o755 });
-writeFileSync(join(DIST, "src/client/index.js"), 'export * from "../../client.js";\n');
 // The program acts as etcd under this name. It is not listed in `bin`, because that would shadow or
 // conflict with an installed etcd. The separate package quorate-etcd installs it.
-writeFileSync(join(DIST, "etcd.js"), main.replace("../", "./"), { mode: 0o755 });
+const etcd = '#!/usr/bin/env node\nimport "./quorate.js";\n';
+writeFileSync(join(DIST, "etcd.js"), etcd, { mode: 0o755 });
 const { name, version, description, license, type, engines } = about;
 const manifest = {
   name,

@@ -95,17 +95,8 @@ remove_member() {
   fail "error: cannot remove $1: $response"
 }
 
-# Before 0.5.0, Compose named the project after the folder, unless make started it.
-note_old_volumes() {
-  old=$(basename "$PWD" | tr '[:upper:]' '[:lower:]' | tr -cd 'a-z0-9_-')
-  [ "$old" != "$project" ] && docker volume inspect "${old}_n1" >/dev/null 2>&1 || return 0
-  echo "The volume ${old}_n1 belongs to another cluster. To use that cluster instead," \
-    "run make down, and set COMPOSE_PROJECT_NAME=$old in .env."
-}
-
 case $2 in
   kill-leader | start) require_cluster "no cluster is running: start one with make run or make up" ;;
-  note-old-volumes) ;;
   *) require_cluster "no containers are running: start them with make up" ;;
 esac
 case $2 in
@@ -114,6 +105,5 @@ case $2 in
   await-leader) find_leader ;;
   await-ready) await_ready "${3:-}" ;;
   remove-member) remove_member "$3" ;;
-  note-old-volumes) note_old_volumes ;;
   *) fail "error: unknown command $2" ;;
 esac

@@ -1,7 +1,7 @@
 /** The Helm chart, rendered by Helm and read with the server's own settings parser. */
 import { spawnSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
-import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { parse, parseAllDocuments } from "yaml";
@@ -171,26 +171,6 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
       { ...zone, labelSelector: selector },
       rack,
     ]);
-  });
-
-  const since05 = ["shutdownDelaySeconds", "priorityClassName", "topologySpreadConstraints"];
-  const since04 = "enabled restore updateStrategy serviceAccount podSecurityContext podLabels";
-  test.each([
-    ["0.4.0", since05],
-    ["0.3.0", [...since05, ...since04.split(" "), "extraEnv", "extraVolumes", "extraVolumeMounts"]],
-  ])("renders the same pods with the values that --reuse-values keeps from %s", (_, missing) => {
-    const folder = temporaryDirectory();
-    onTestFinished(() => rmSync(folder, { recursive: true }));
-    cpSync(CHART, folder, { recursive: true });
-    const defaults = parse(readFileSync(join(CHART, "values.yaml"), "utf8"));
-    for (const key of missing) delete defaults[key];
-    delete defaults.image.digest;
-    delete defaults.insecure;
-    writeFileSync(join(folder, "values.yaml"), JSON.stringify(defaults));
-    for (const values of [{}, EVERYTHING]) {
-      const reused = render(values, [folder, "--is-upgrade"]);
-      expect(reused("StatefulSet")).toEqual(render(values)("StatefulSet"));
-    }
   });
 
   test("passes every value to the server, with a certificate for every address", () => {

@@ -101,19 +101,11 @@ describe.skipIf(registryMissing !== null)(
       const known = [...types, ...parts, ...manifests, ...testing];
       const rest = files.filter((path) => !known.includes(path));
       const fixed = ["LICENSE", "LICENSES", "README.md", "client.cjs", "client.js", "etcd.js"];
-      const programs = ["quorate.js", "src/client/index.js", "src/main.js"];
-      expect(rest.sort()).toEqual([...fixed, "package.json", ...programs]);
+      expect(rest.sort()).toEqual([...fixed, "package.json", "quorate.js"]);
       const installed = readdirSync(join(folder, "node_modules"), { withFileTypes: true });
       const isOfNode = (name: string) => name.startsWith("node") || name.startsWith(".");
       const names = installed.map(({ name }) => name).filter((name) => !isOfNode(name));
       expect(names).toEqual(["quorate"]);
-    });
-
-    test("keeps the program and the client at their 0.1.0 paths", async () => {
-      const old = "./node_modules/quorate/src";
-      expect(await inFolder("node", `${old}/main.js`, "--version")).toContain(about.version);
-      const code = `import("${old}/client/index.js").then((m) => console.log(Object.keys(m)))`;
-      expect(await inFolder("node", "-e", code)).toContain("QuorateClient");
     });
 
     test("runs a node that the CLI and the client library can use", async () => {

@@ -1,5 +1,4 @@
 {{- /* Refuses an open cluster, contradictory values, and changes that would lose data. */ -}}
-{{- include "quorate.addMissingValues" . -}}
 {{- $name := include "quorate.name" . -}}
 
 {{- if and .Values.tls.existingSecret (not .Values.tls.enabled) -}}

@@ -1,4 +1,3 @@
-{{- include "quorate.addMissingValues" . -}}
 {{- if .Values.serviceAccount.create }}
 apiVersion: v1
 kind: ServiceAccount

@@ -1,4 +1,3 @@
-{{- include "quorate.addMissingValues" . -}}
 {{- $name := include "quorate.name" . -}}
 {{- $settings := include "quorate.settings" . | fromYaml -}}
 {{- /* Names that end with .svc or .local are always allowed. */ -}}
