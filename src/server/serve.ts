@@ -21,7 +21,6 @@ import { listen, reserveAddresses, attachTlsOptions } from "./bootstrap/listen.t
 import { ROLLBACK_REASON } from "../service/cluster/rollback-detection.ts";
 import { STOP_NOTICE_MS } from "./config/sizing.ts";
 import type { RunningServer } from "./process/lifetime.ts";
-import type { Log } from "./process/log.ts";
 import { Gate } from "../service/gate.ts";
 import { openNode } from "./assemble.ts";
 import { startBackgroundJobs } from "./background-jobs.ts";
@@ -31,7 +30,6 @@ import { publicClusterId } from "./members/cluster-id.ts";
 import { LoneFounder } from "./members/lone-founder.ts";
 import { applyInitialCluster } from "./members/moved-members.ts";
 import { logClusterTime, resignLeadership, retireOnRemoval } from "./members/own-membership.ts";
-import { holdLock } from "./hold-lock.ts";
 import {
   confirmFirstStart,
   deleteOlderData,
@@ -51,9 +49,8 @@ const CLOSING_MS = 750;
 const TRANSFER_SHARE = 0.45;
 const SERVING_SHARE = 0.6;
 
-export interface ServeOptions extends StartOptions {
-  /** The result of `checkOpenPorts`. */
-  readonly confirmOpenPorts: (parts: NodeComponents, log: Log) => Promise<void>;
+export interface RunningNode extends RunningServer {
+  readonly parts: NodeComponents;
 }
 
 /** The client port is open throughout startup. The gate holds requests until the node is ready. */
@@ -71,7 +68,7 @@ interface Ports extends ClientPort {
  * Rejects with StorageError or OperatorError if it cannot start, and with AbortError when the
  * signal fires.
  */
-export function serve(options: ServeOptions): Promise<RunningServer> {
+export function serve(options: StartOptions): Promise<RunningNode> {
   const { config } = options;
   return runStages(options).catch((cause: unknown) => {
     if (!(cause instanceof DamageError)) throw cause;
@@ -81,7 +78,7 @@ export function serve(options: ServeOptions): Promise<RunningServer> {
   });
 }
 
-async function runStages(options: ServeOptions): Promise<RunningServer> {
+async function runStages(options: StartOptions): Promise<RunningNode> {
   const context = await createContext({ ...options, config: await choosePorts(options.config) });
   const { config, log } = context;
   const directory = await prepareDataDirectory(context);
@@ -93,10 +90,8 @@ async function runStages(options: ServeOptions): Promise<RunningServer> {
   const stage = { directory, disk, gate, releasePeerPort };
   const { self, isConfirmed } = await resolveIdentity(stage, context);
   const { parts, peerEvents } = await openNode({ disk, self }, context);
-  const removeLock = holdLock(parts, context);
   const finished = retireOnRemoval({ parts, gate, peerEvents }, context);
   clients.reportClusterId(() => publicClusterId(parts));
-  await options.confirmOpenPorts(parts, log);
   applyInitialCluster(parts, config, log);
 
   await releasePeerPort();
@@ -111,7 +106,11 @@ async function runStages(options: ServeOptions): Promise<RunningServer> {
 
   const ports = { gate, clients, peerPort };
   startServing(parts, ports, context);
-  return { finished, stop: () => shutDown(parts, ports, context).then(removeLock) };
+  const stop = async (): Promise<void> => {
+    await shutDown(parts, ports, context);
+    disk.lock.entry.remove();
+  };
+  return { parts, finished, stop };
 }
 
 async function openClientPort(context: Context): Promise<ClientPort> {

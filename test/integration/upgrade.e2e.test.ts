@@ -1,12 +1,10 @@
 /** A rolling upgrade from version 0.1 under write load, as in docs/OPERATIONS.md. */
 import { execFile } from "node:child_process";
-import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import { unpackOldVersion } from "../golden/old-version.ts";
-import { hasFlock } from "../support/platform.ts";
 import { freePorts } from "../support/ports.ts";
 import { sized } from "../support/sized.ts";
 import { call, keyUrl } from "../support/client.ts";
@@ -18,10 +16,6 @@ import { Writers } from "../support/writers.ts";
 const WRITERS = 4;
 /** More than version 0.1 can read. */
 const LARGE = "x".repeat(1.2 * 1024 * 1024);
-
-function hasSocket({ dataDir }: Member): boolean {
-  return readdirSync(dataDir).some((name) => name.endsWith(".sock"));
-}
 
 /** Runs a second process on a member's directory, without `flock`, and returns its output. */
 async function runBeside({ name, dataDir }: Member, program: string): Promise<string> {
@@ -73,8 +67,6 @@ test("three version 0.1 nodes are upgraded under load, and no request fails", as
     await until("all writers make progress", () => active().size === WRITERS);
     if (at === 2) break;
     expect(await putLarge(member)).toBe(503);
-    await until("the lock has a socket for version 0.1", () => hasSocket(member));
-    expect(await runBeside(member, oldProgram)).toContain("is in use by process");
   }
   const [first] = cluster.members as [Member];
   await until("all members can read large values", async () => (await putLarge(first)) === 200);
@@ -83,7 +75,6 @@ test("three version 0.1 nodes are upgraded under load, and no request fails", as
 
   // From now on, version 0.1 cannot read the members' data directories.
   expect((await call(`${first.url}/v1/admin/snapshot`, { method: "POST" })).status).toBe(200);
-  if (hasFlock) await until("the socket is gone", () => !hasSocket(first));
   expect(await runBeside(first, oldProgram)).toMatch(/newer version of Quorate|is in use by/);
   await first.stop();
   first.program = oldProgram;

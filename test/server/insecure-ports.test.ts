@@ -1,61 +1,17 @@
-/** Which data directories let a node listen beyond loopback without TLS and `--insecure`. */
-import { cpSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+/** Which settings let a node listen beyond loopback. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, onTestFinished, test, vi } from "vitest";
-import { RaftLog } from "../../src/core/raft/log.ts";
-import { type Command, encodeCommand } from "../../src/core/kv/commands/command.ts";
-import { KvStore } from "../../src/core/kv/store.ts";
-import { withLockedDisk } from "../../src/server/bootstrap/offline-disk.ts";
-import { INSECURE_FILE } from "../../src/server/bootstrap/directory/file-names.ts";
-import { checkInsecurePorts } from "../../src/server/insecure-ports.ts";
+import { expect, onTestFinished, test } from "vitest";
 import { configWith } from "./config/configuration.ts";
 
-const NO_TLS = "--client-listen 10.0.0.1 has no TLS";
-
-function oldDirectory(): string {
+test("no file in the data directory replaces --insecure", () => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-ports-"));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  cpSync(join(import.meta.dirname, "../golden/v0.1/n1"), folder, { recursive: true });
-  return folder;
-}
-
-/** Runs both startup checks with `command` in the log. Returns the warnings. */
-async function start(dataDir: string, command: Command): Promise<string> {
-  const config = configWith({ "data-dir": dataDir, "client-listen": "10.0.0.1:4001" });
-  const confirm = checkInsecurePorts(config);
-  const entryAt = () => ({ kind: "command", data: encodeCommand(command) });
-  const log = Object.setPrototypeOf({ applied: 0, lastIndex: 1, entryAt }, RaftLog.prototype);
-  const opened = { raft: { core: { log } } };
-  const warn = vi.fn<(line: string) => void>();
-  await withLockedDisk(dataDir, (disk) => {
-    const parts = { disk, opened, self: { joined: true }, store: new KvStore() };
-    return confirm(parts as never, { warn } as never);
-  });
-  return warn.mock.calls.join();
-}
-
-test("a 0.1.0 directory only warns about missing TLS, until its marker is deleted", async () => {
-  const folder = oldDirectory();
-  expect(await start(folder, { type: "clock" })).toContain(NO_TLS);
-  writeFileSync(join(folder, "reserve"), "");
-  expect(await start(folder, { type: "format", format: 2 })).toContain(NO_TLS);
-  rmSync(join(folder, INSECURE_FILE));
-  await expect(start(folder, { type: "clock" })).rejects.toThrow(NO_TLS);
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  for (const name of ["identity.json", "allow-insecure"]) writeFileSync(join(folder, name), "");
+  const flags = { "data-dir": folder, "client-listen": "10.0.0.1:4001" };
+  expect(() => configWith(flags)).toThrow("--client-listen 10.0.0.1 has no TLS");
 });
-
-test.each<Command>([
-  { type: "format", format: 2 },
-  { type: "quota", bytes: 1_000_000, isDiskLow: false },
-  { type: "bump", revision: 1_000 },
-])(
-  "a log with a $type command is not from 0.1.0, and needs --insecure without TLS",
-  async (command) => {
-    const folder = oldDirectory();
-    await expect(start(folder, command)).rejects.toThrow(NO_TLS);
-    expect(existsSync(join(folder, INSECURE_FILE))).toBe(false);
-  },
-);
 
 test("in the Docker image, a node that listens on 0.0.0.0 has a default client URL", () => {
   const urlOf = (flags: Record<string, string>) => {

@@ -67,7 +67,7 @@ export async function start(given: Config, warnings: readonly string[]): Promise
       import("../../server/serve.ts"),
     ]);
   const { withFlagsOf } = await import("../../server/config/etcd/translate.ts");
-  const confirmOpenPorts = ports.checkInsecurePorts(config);
+  ports.checkInsecurePorts(config);
   // Node.js otherwise writes NODE_COMPILE_CACHE at exit, which a killed node never reaches.
   flushCompileCache();
   setV8Flags();
@@ -81,7 +81,7 @@ export async function start(given: Config, warnings: readonly string[]): Promise
   log.info(`quorate ${about.version} starts${isPretty ? "" : `: ${formatAsFlags(config)}`}`);
   for (const warning of warnings) log.warn(warning);
   const begin = (signal: AbortSignal) => {
-    return serve({ config, log, signal, confirmOpenPorts }).catch((error: unknown) => {
+    return serve({ config, log, signal }).catch((error: unknown) => {
       if (error instanceof OperatorError) error.message = withFlagsOf(config, error.message);
       throw error;
     });

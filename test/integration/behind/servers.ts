@@ -78,8 +78,8 @@ export class Server {
       config: resolveConfig(addSettings(new Command()).parse(flags, { from: "user" })),
       log: pino({ level: "fatal" }),
       signal: new AbortController().signal,
-      confirmOpenPorts: async (parts) => void (this.parts = parts),
     });
+    this.parts = this.#running.parts;
     const { options } = this.parts.opened.raft.core;
     options.window.bytes = WINDOW_BYTES;
     options.appendBytesMax = WINDOW_BYTES;

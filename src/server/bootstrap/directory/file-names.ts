@@ -8,8 +8,8 @@ import type { NodeFiles } from "./startup-decision.ts";
 
 /** Stores a joining node's incarnation, so that the cluster recognizes the node on a retry. */
 export const JOIN_FILE = "joining.txt";
-/** Marks a directory from version 0.1.0, which may still start without TLS or `--insecure`. */
-export const INSECURE_FILE = "allow-insecure";
+/** Releases up to 0.12.0 wrote this file into a directory of 0.1.0. It has no effect. */
+const INSECURE_FILE = "allow-insecure";
 /** Names the cluster that this one was restored from. */
 export const ORIGIN_FILE = "origin.txt";
 /** Names the other cluster that has called a lone founder as its member. */
