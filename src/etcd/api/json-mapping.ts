@@ -22,13 +22,6 @@ const INTEGERS: ReadonlySet<ScalarType | undefined> = new Set([
 /** A JSON number: its sign, whole part, fraction and exponent. */
 const NUMBER = /^(-?)(0|[1-9]\d*)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
 const INTEGER_DIGITS_MAX = 20;
-/**
- * Matches plain text, which must not be decoded as base64. Base64 encoders wrap at 60 characters or
- * more, so longer runs between spaces are treated as joined lines of base64.
- */
-const WORDS = /(?:^|\s)\S{1,59}[ \t]+\S/;
-/** Matches several padded base64 strings that were concatenated. */
-const CONCATENATED = /^(?:[\w+/-]{4}|[\w+/-]{2}[AEIMQUYcgkosw048]=|[\w+/-][AQgw]==)+$/;
 
 /** Throws if the text is not a valid message. It has at most `fields` fields, at any depth. */
 export function messageFromJson(schema: DescMessage, text: string, fields: number): Message {
@@ -82,19 +75,15 @@ function normalized(field: DescField, value: JsonValue): JsonValue {
     return integerOf(value) ?? value;
   }
   if (field.scalar !== ScalarType.BYTES) return value;
-  const base64 = value.replace(/[ \t\r\n]+/g, "");
-  const hasWords = base64.length < value.length && (WORDS.test(value) || /^[ \t]+$/.test(value));
-  if (!hasWords && isBase64(base64)) return base64;
+  const base64 = value.replace(/[\r\n]/g, "");
+  if (isBase64(base64)) return base64;
   throw new Error(`the value of ${field.name} is not base64`);
 }
 
-/** Accepts both alphabets, and any amount of final padding. */
+/** As in etcd, either alphabet is accepted, and the padding is optional. */
 function isBase64(text: string): boolean {
-  if (/[^\w+/=-]/.test(text)) return false;
-  const paddingAt = text.indexOf("=");
-  if (paddingAt === -1) return text.length % 4 !== 1;
-  if (/[^=]/.test(text.slice(paddingAt))) return CONCATENATED.test(text);
-  return paddingAt > 0 && paddingAt % 4 !== 1;
+  if (!/^(?:[A-Za-z\d+/]*|[A-Za-z\d_-]*)={0,2}$/.test(text)) return false;
+  return text.endsWith("=") ? text.length % 4 === 0 : text.length % 4 !== 1;
 }
 
 /** Rewrites an integer such as `1.0` or `1e3` as digits. Null leaves the text to the library. */

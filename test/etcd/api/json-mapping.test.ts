@@ -1,7 +1,4 @@
-/**
- * The gateway parses JSON as etcd 3.7 does, and also accepts the unambiguous input that 0.2.0
- * accepted.
- */
+/** The gateway parses JSON as etcd 3.7 does. */
 import { expect, test } from "vitest";
 import { parseRequest } from "../../../src/etcd/api/json-requests.ts";
 import { KV } from "../../../src/etcd/proto/etcd_pb.ts";
@@ -20,19 +17,14 @@ test.each([
   ["YWJj\nYWJj", "616263616263"],
   ["YQ==\n", "61"],
   ["YWI=\r\n", "6162"],
-  [" YQ== ", "61"],
-  ["YWJj\t", "616263"],
-  ["YWJj \n  YWJj", "616263616263"],
-  [`${"YWJj".repeat(19)} YQ==`, `${"616263".repeat(19)}61`],
-  ["YQ=", "61"],
-  ["YQ===", "61"],
-  ["YQ==YWI=YWJj", "616162616263"],
-  ["+/-_", "fbffbf"],
 ])("the base64 text %j is read", (text, hex) => {
   expect(Buffer.from(put(text).value).toString("hex")).toBe(hex);
 });
 
-test.each(["hello world", "this that", "hello", "name=test", "key=test", "a=", "====", " ", "é"])(
+const PLAIN_TEXT = ["hello world", "this that", "hello", "name=test", "key=test", " ", "é"];
+const WRONG_PADDING = ["a=", "====", "YQ=", "YQ===", "YQ==YWI=YWJj"];
+
+test.each([...PLAIN_TEXT, ...WRONG_PADDING, " YQ== ", "YWJj\t", "YWJj YWJj", "+/-_"])(
   "the text %j is refused as base64",
   (text) => expect(() => put(text)).toThrow("the value of value is not base64"),
 );
