@@ -9,21 +9,20 @@ import { formatSize } from "./units.ts";
 export interface UsedSpace {
   readonly used: number;
   readonly quota: number | null;
-  /** Absent before release 0.12.0. */
-  readonly used_by?: UsedParts;
+  readonly used_by: UsedParts;
 }
 
 const STATUS = { kind: "read", method: "GET", path: "/v1/status" } as const;
 
 /** Null if the node does not tell. The prefixes are already printed, so that is no failure. */
 export async function spaceOfCluster(caller: Caller): Promise<UsedSpace | null> {
-  const status = await caller.call<{ readonly space?: UsedSpace }>(STATUS).catch(() => null);
+  const status = await caller.call<{ readonly space: UsedSpace }>(STATUS).catch(() => null);
   return status?.space ?? null;
 }
 
 /** Prints the note for an overview of all keys, and whenever the quota is nearly full. */
 export function explainSpace(space: UsedSpace | null, isOverview: boolean): void {
-  if (space?.used_by === undefined || space.used === 0) return;
+  if (space === null || space.used === 0) return;
   const { used, quota, used_by: parts } = space;
   const isNearlyFull = quota !== null && used >= quota * QUOTA_WARNING_RATIO;
   if (!isOverview && !isNearlyFull) return;

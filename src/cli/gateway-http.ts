@@ -1,17 +1,15 @@
 /**
- * Sends HTTP requests to etcd's JSON gateway. Unlike the client of the HTTP API, it follows
- * redirects, and waits for a connection that opens slowly.
+ * Sends HTTP requests to etcd's JSON gateway. Unlike the client of the HTTP API, it waits for a
+ * connection that opens slowly.
  */
 import type { Socket } from "node:net";
 import type { buildConnector } from "undici";
 import type { Endpoint } from "../client/endpoint.ts";
 import { HttpClient, type HttpRequest, type UncheckedResponse } from "../client/http-client.ts";
 import { secureContextOf, type TlsOptions } from "../client/tls-options.ts";
-import { createConnector, createRedirectInterceptor } from "../client/undici.ts";
+import { createConnector } from "../client/undici.ts";
 
-/** A proxy in front of the gateway may redirect. The limit is that of `fetch`. */
-const REDIRECTS = { maxRedirections: 20 } as const;
-/** As in `fetch`. It allows for a first name server that does not respond. */
+/** This allows for a first name server that does not respond. */
 const CONNECT_TIMEOUT_MS = 10_000;
 
 export class GatewayHttp {
@@ -23,10 +21,7 @@ export class GatewayHttp {
 
   /** Throws TypeError if the TLS options are invalid. */
   constructor(tls: TlsOptions) {
-    this.#http = new HttpClient({}, 0, {
-      connector: this.#connectorFor(tls),
-      interceptor: createRedirectInterceptor(REDIRECTS),
-    });
+    this.#http = new HttpClient({}, 0, { connector: this.#connectorFor(tls) });
   }
 
   /** Like `HttpClient.openUnchecked`, but the signal also ends the wait for a connection. */

@@ -9,17 +9,17 @@ const STATUS = { kind: "read", method: "GET", path: "/v1/status" } as const;
 const NOT_KNOWN =
   /ROUTE_NOT_FOUND|METHOD_NOT_ALLOWED|INVALID_PARAM: .*(unknown|no) (parameter|field)/;
 
-/** Names the node and its release if that precedes `release`. Null if the node does not tell. */
-export async function nodeBefore(release: string, caller: Caller): Promise<string | null> {
+/** Names the node and its release if that precedes this one. Null if the node does not tell. */
+async function olderNode(caller: Caller): Promise<string | null> {
   const node = await caller.call<Partial<NodeStatus>>(STATUS).catch(() => null);
   const sortable = (text: string) => text.replace(/\d+/g, (number) => number.padStart(8, "0"));
-  const { name, version = release } = node ?? {};
-  return sortable(version) < sortable(release) ? `${name} runs Quorate ${version}` : null;
+  const { name, version = about.version } = node ?? {};
+  return sortable(version) < sortable(about.version) ? `${name} runs Quorate ${version}` : null;
 }
 
 /** Extends the message of an error that an older node has returned for an unknown request. */
 export async function adviseUpgrade(error: CommandError, caller: Caller): Promise<void> {
   if (error.exitCode !== EXIT.failed || !NOT_KNOWN.test(error.message)) return;
-  const node = await nodeBefore(about.version, caller);
+  const node = await olderNode(caller);
   if (node !== null) error.message += `; ${node}, which is too old for this command: upgrade it`;
 }

@@ -70,7 +70,6 @@ const NODE_HEADER = "quorate-node";
 interface AgentOptions {
   /** Opens the connections. It replaces the client's TLS options and connect timeout. */
   readonly connector?: (options: never, done: never) => void;
-  readonly interceptor?: (dispatch: never) => unknown;
 }
 
 export class HttpClient {
@@ -78,14 +77,14 @@ export class HttpClient {
   #hasConnected = false;
 
   /** Throws TypeError if the TLS options are invalid. */
-  constructor(tls: TlsOptions = {}, timeoutMs = 0, { connector, interceptor }: AgentOptions = {}) {
+  constructor(tls: TlsOptions = {}, timeoutMs = 0, { connector }: AgentOptions = {}) {
     const secureContext = secureContextOf(tls);
     const connect = withMarkedErrors(
       (connector as Connector | undefined) ??
         connectorWithTimeout(connectTimeoutMs(timeoutMs), secureContext),
     );
     // HTTP/1.1 costs a node less CPU than HTTP/2 for its HTTP API.
-    this.#agent = createAgent({ connect, headersTimeout: 0, allowH2: false }, interceptor);
+    this.#agent = createAgent({ connect, headersTimeout: 0, allowH2: false });
     this.#agent.once("connect", () => {
       this.#hasConnected = true;
     });

@@ -37,7 +37,7 @@ interface RevisionJson {
   readonly revision?: number;
 }
 
-/** Asks for a linearizable revision. Releases up to 0.9.0 ignore it. */
+/** Asks for a linearizable revision. A proxy may drop this header. */
 export const CONFIRM_HEADER = "quorate-confirm";
 /**
  * One round in so many always reads, and closes its connection. Only a new connection shows that a

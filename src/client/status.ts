@@ -28,8 +28,8 @@ export interface NodeStatus {
   /** The cluster's quota for keys and leases. Writes that do not fit are refused. */
   readonly space: {
     readonly used: number;
-    /** The parts of `used`, in bytes. Releases before 0.12.0 omit this. */
-    readonly usedBy?: {
+    /** The parts of `used`, in bytes. */
+    readonly usedBy: {
       readonly keys: number;
       /** 0 unless the history counts towards the quota. */
       readonly history: number;
@@ -43,10 +43,10 @@ export interface NodeStatus {
     /** Whether no majority has enough disk space, so that writes that need more are rejected. */
     readonly diskLow: boolean;
   };
-  /** The active alarms: `NOSPACE` or `CORRUPT`. Releases before 0.3.0 omit this. */
-  readonly alarms?: readonly string[];
-  /** Null if the node has no backup location. Releases before 0.4.0 omit this. */
-  readonly backups?: {
+  /** The active alarms: `NOSPACE` or `CORRUPT`. */
+  readonly alarms: readonly string[];
+  /** Null if the node has no backup location. */
+  readonly backups: {
     /** How far the newest state that can be restored is behind; null if there is none. */
     readonly restorableAgeMs: number | null;
     /** When the newest full backup began, in RFC 3339. */

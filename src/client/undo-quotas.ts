@@ -75,7 +75,7 @@ export async function quotaProblem(
   return prefixProblem(send, limited.values());
 }
 
-/** Resolves to null for a node of an earlier release, and for keys that the user may not read. */
+/** Resolves to null for keys that the user may not read. */
 async function quotasOn(send: Send, target: Target) {
   const [name, bytes] = "key" in target ? ["key", target.key] : ["prefix", target.prefix];
   try {
@@ -83,7 +83,7 @@ async function quotasOn(send: Send, target: Target) {
     const found = (await send("GET", path)) as { cluster: ClusterJson; quotas: QuotaJson[] };
     return { ...found, quotas: found.quotas.map((each) => ({ ...each, prefix: prefixOf(each) })) };
   } catch (error) {
-    if ([400, 403, 404].includes((error as { status?: number }).status ?? 0)) return null;
+    if ((error as { status?: number }).status === 403) return null;
     throw error;
   }
 }

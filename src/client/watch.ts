@@ -188,10 +188,9 @@ export async function* batchesOf(
   }
 }
 
-/** Whether the stream is from a different cluster than before. Older servers send no ID. */
+/** Whether the stream is from a different cluster than before. */
 function isFromAnotherCluster({ headers }: HttpStream, position: Position): boolean {
-  const cluster = headers["quorate-cluster-id"];
-  if (typeof cluster !== "string") return false;
+  const cluster = String(headers["quorate-cluster-id"]);
   position.cluster ??= cluster;
   return position.cluster !== cluster;
 }
@@ -239,11 +238,11 @@ async function* currentKeys(
 async function currentCluster(caller: Caller, signal: AbortSignal): Promise<string | null> {
   const call = { kind: "read", method: "GET", path: "/v1/cluster" } as const;
   try {
-    const { cluster_id: id } = await caller.call<{ readonly cluster_id?: string }>(
+    const { cluster_id: id } = await caller.call<{ readonly cluster_id: string | null }>(
       call,
       watchCall(signal),
     );
-    return id ?? null;
+    return id;
   } catch (error) {
     if (error instanceof QuorateError && !isTransient(error)) return null;
     throw error;

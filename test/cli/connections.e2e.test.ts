@@ -1,11 +1,9 @@
 /** All commands connect alike, whether they use the HTTP API, the etcd gateway or gRPC. */
 import { existsSync, rmSync, writeFileSync } from "node:fs";
-import { createServer } from "node:http";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { CA, certify, forHost } from "../support/certificate-chains.ts";
 import { Cluster, temporaryDirectory } from "../support/cluster.ts";
-import { freePorts } from "../support/ports.ts";
 import { eventually, until } from "../support/until.ts";
 import { CliFixture, UNREACHABLE_URL } from "./fixture.ts";
 import { CliProcess, quorate } from "./run.ts";
@@ -113,17 +111,4 @@ test("pull --watch trusts the intermediate CA when a key could be that of a lock
   const isDone = () => existsSync(join(pulled, "servers", "2")) || running.stderr !== "";
   await until("the file is pulled", isDone);
   expect(running.stderr).toBe("");
-});
-
-test("export follows a proxy's redirect to the gateway", async () => {
-  const [port] = await freePorts(1);
-  const proxy = createServer((request, response) => {
-    response.writeHead(308, { location: `${url}${request.url}` }).end();
-  }).listen(port, "127.0.0.1");
-  onTestFinished(() => void proxy.close());
-  await quorate(["set", "moved/key", "v", ...flagsFor(url, AUTHORITIES.root)]);
-  const flags = flagsFor(`http://127.0.0.1:${port}`, AUTHORITIES.root);
-  const result = await quorate(["export", "moved/", ...flags]);
-  expect(result, result.stderr).toMatchObject({ code: 0 });
-  expect(result.stdout).toContain("moved/key");
 });

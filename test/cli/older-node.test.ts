@@ -50,14 +50,3 @@ test.each([
   const stderr = `quorate: ${refusal[1]}: ${refusal[2]}\n`;
   expect(await run("du", version, refusal)).toMatchObject({ code: 3, stderr });
 });
-
-test.each([
-  ["0.3.0", true],
-  ["0.4.0", false],
-])("an undo at a node of %s warns about TTLs: %s", async (version, warns) => {
-  expect((await run("undo a --to 2 --dry-run", version)).stderr.includes("TTL")).toBe(warns);
-});
-
-test("status shows a node that reports fewer fields", async () => {
-  expect(await run("status", "0.1.0")).toMatchObject({ code: 0, stderr: "" });
-});

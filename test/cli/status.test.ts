@@ -5,10 +5,12 @@ import { expect, onTestFinished, test } from "vitest";
 import { freePorts } from "../support/ports.ts";
 import { inProcess } from "./in-process.ts";
 
+const STATUS = { name: "n1", leader: "n1", log: {}, space: { quota: null }, alarms: [] };
+
 /** Starts a node that reports this cluster. With null, it refuses to. */
 async function nodeOf(cluster: object | null): Promise<string> {
   const server = createServer(({ url }, response) => {
-    const body = url === "/v1/status" ? { name: "n1", leader: "n1", log: {} } : cluster;
+    const body = url === "/v1/status" ? STATUS : cluster;
     response.writeHead(body === null ? 503 : 200, { "quorate-node": "n1" });
     response.end(JSON.stringify(body ?? { code: "NOT_READY" }));
   });

@@ -31,8 +31,8 @@ class ScriptedCluster {
   timeoutMs = 5_000;
   endpoints = ["http://node"];
   id = "a";
-  /** Whether the nodes ignore `Quorate-Confirm`, as earlier releases do. */
-  isOld = false;
+  /** Whether a proxy drops `Quorate-Confirm` from requests. */
+  dropsHeader = false;
   /** The rate of the nodes' clocks, relative to the client's. */
   clockRate = 1;
   /** The cluster to which a load balancer sends new connections, if not to this one. */
@@ -71,7 +71,7 @@ class ScriptedCluster {
   async call(call) {
     if (this.successor !== null) return this.successor.call(call);
     const [path, search] = call.path.split("?");
-    const isConfirmation = "quorate-confirm" in (call.headers ?? {}) && !this.isOld;
+    const isConfirmation = "quorate-confirm" in (call.headers ?? {}) && !this.dropsHeader;
     if (path === "/v1/cluster" && !isConfirmation) return { cluster_id: this.id };
     const query = new URLSearchParams(search);
     await this.onRead(query, call);
@@ -98,7 +98,7 @@ class ScriptedCluster {
         for (const event of events) send(event, event === events.at(-1));
       }
     };
-    const confirms = "quorate-confirm" in headers && !this.isOld;
+    const confirms = "quorate-confirm" in headers && !this.dropsHeader;
     const openedAt = performance.now();
     const progress = () => {
       const isConfirmed = confirms && stream.stuckAt === Number.POSITIVE_INFINITY;
@@ -167,8 +167,8 @@ const WITH_TLS = { endpoints: ["https://node"] };
 const SETUPS = [
   ["without TLS", {}],
   ["with TLS", WITH_TLS],
-  ["with an earlier release", { isOld: true }],
-  ["with TLS and an earlier release", { ...WITH_TLS, isOld: true }],
+  ["with a proxy that drops Quorate-Confirm", { dropsHeader: true }],
+  ["with TLS and a proxy that drops Quorate-Confirm", { ...WITH_TLS, dropsHeader: true }],
 ];
 
 const clusterWith = (setup) => Object.assign(new ScriptedCluster(), setup);
@@ -405,8 +405,8 @@ describe("a stream that confirms itself", () => {
   });
 });
 
-test("with TLS and an earlier release, the reads rarely close their connection", async () => {
-  const cluster = clusterWith({ ...WITH_TLS, isOld: true });
+test("with TLS but without Quorate-Confirm, the reads rarely close their connection", async () => {
+  const cluster = clusterWith({ ...WITH_TLS, dropsHeader: true });
   await track(followKey(cluster, "k"));
   cluster.onRead.mockClear();
   await pass(55_000);

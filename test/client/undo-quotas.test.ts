@@ -6,7 +6,7 @@ test("the cluster's quota is checked if the quotas of only some targets can be r
   const cluster = { free_bytes: 10, counts_history: false, key_bytes: 0, lease_bytes: 0 };
   const send = async (_, path) => {
     if (path.endsWith(btoa("abc"))) return { cluster, quotas: [] };
-    throw Object.assign(new Error("not found"), { status: 404 });
+    throw Object.assign(new Error("permission denied"), { status: 403 });
   };
   const step = { key: "abc", action: "create", bytes: 30, currentBytes: 0, addedTtls: 0 };
   const problem = await quotaProblem(send, [{ key: "abc" }, { key: "def" }], [step]);

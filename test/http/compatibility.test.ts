@@ -1,4 +1,4 @@
-/** Requests that programs written for version 0.1.0 rely on. */
+/** Less common forms of requests: `Prefer`, `initial`, `fail=409` and future revisions. */
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import { eventually } from "../support/until.ts";

@@ -65,8 +65,8 @@ async function requireOneCluster(caller: Caller, endpoints: readonly string[]): 
 async function clusterIdAt(caller: Caller, endpoint: string): Promise<string | null> {
   const request = { method: "GET", path: "/v1/cluster" } as const;
   try {
-    const found = await caller.callOne<{ cluster_id?: string | null }>(endpoint, request, {});
-    return found.cluster_id ?? null;
+    const found = await caller.callOne<{ cluster_id: string | null }>(endpoint, request, {});
+    return found.cluster_id;
   } catch (error) {
     if (error instanceof QuorateError) return null;
     throw error;
@@ -84,11 +84,10 @@ function rowOf({ endpoint, status: found }: EndpointStatus): Row {
     applied: found?.log.applied ?? null,
     revision: found?.revision ?? null,
     keys: found?.keys ?? null,
-    // A node of 0.1.0 may not report its space.
-    space: found?.space ? spaceOf(found.space) : null,
+    space: found === null ? null : spaceOf(found.space),
     history_since: found?.historySince ? formatLocalTime(Date.parse(found.historySince)) : null,
     ...(found?.backups && { restorable: restorableOf(found.backups.restorableAgeMs) }),
-    ...(found?.alarms?.length && { alarms: found.alarms.join(",") }),
+    ...(found?.alarms.length && { alarms: found.alarms.join(",") }),
   };
 }
 

@@ -1,7 +1,7 @@
 /**
  * Copies keys, values and leases with ordinary requests to the JSON gateways of both sides. This is
- * for imports that cannot take a snapshot: by a user without the role root, through a proxy without
- * HTTP/2, or from Quorate 0.1. Revisions, versions and users are not copied.
+ * for imports that cannot take a snapshot: by a user without the role root, or through a proxy
+ * without HTTP/2. Revisions, versions and users are not copied.
  */
 import type { Abortable } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";

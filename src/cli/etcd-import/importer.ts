@@ -8,7 +8,6 @@ import { textToByteString } from "../../lib/buffer.nodejs.ts";
 import { QuorateError } from "../../client/error.ts";
 import { LinkedController } from "../../client/linked-controller.ts";
 import type { AuthData } from "../../etcd/files/auth-records.ts";
-import { isBolt, Meta } from "../../etcd/files/bolt-format.ts";
 import type { EtcdDatabase } from "../../etcd/files/database.ts";
 import { inSlices, readSnapshot } from "../../etcd/files/files.ts";
 import { checkSize } from "../../etcd/files/key-scan.ts";
@@ -285,11 +284,6 @@ class EtcdImporter {
         .snapshot(show("received"), signal)
         .catch(rethrowTempFileError);
       try {
-        if (!isBolt(file.read(0, Math.min(file.size, Meta.end)))) {
-          throw new AccessError(
-            "the source sends no etcd snapshot; to move all of Quorate 0.1, use quorate backup",
-          );
-        }
         const options = { isWanted: this.#isKeySelected, valueBytesMax: VALUE_BYTES_MAX };
         const database = await inSlices(readSnapshot(file, options), show("checked"));
         if (database.keys.revision >= minRevision) return await use(database);

@@ -50,12 +50,8 @@ export class ImportTarget {
     try {
       await this.import({});
     } catch (error) {
-      if (!(error instanceof QuorateError)) throw error;
-      if (error.code === "PERMISSION_DENIED") {
-        throw new AccessError("PERMISSION_DENIED: the user of this cluster needs the role root");
-      }
-      if (error.code !== "ROUTE_NOT_FOUND") throw error;
-      throw new AccessError("the cluster is too old for this import: upgrade it");
+      if (!(error instanceof QuorateError) || error.code !== "PERMISSION_DENIED") throw error;
+      throw new AccessError("PERMISSION_DENIED: the user of this cluster needs the role root");
     }
   }
 
@@ -87,14 +83,9 @@ export class ImportTarget {
     await this.#write("/v1/admin/import", json);
   }
 
-  /** Sets the import lock, and returns whether it is held. Releases before 0.3.0 have no lock. */
+  /** Sets the import lock, and returns whether it is held. */
   async setLock(locked: boolean): Promise<boolean> {
-    try {
-      return (await this.#write<{ locked: boolean }>("/v1/admin/import/lock", { locked })).locked;
-    } catch (error) {
-      if (error instanceof QuorateError && error.code === "ROUTE_NOT_FOUND") return false;
-      throw error;
-    }
+    return (await this.#write<{ locked: boolean }>("/v1/admin/import/lock", { locked })).locked;
   }
 
   /** Imports a user or role. Returns whether anything changed. */

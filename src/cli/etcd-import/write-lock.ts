@@ -30,7 +30,7 @@ export class WriteLock {
       return this.#warn(`this cluster has keys outside the prefix: ${risk}`);
     }
     if (!(await this.#target.setLock(true))) {
-      return this.#warn(`a member runs a release before 0.3.0: ${risk}`);
+      return this.#warn(`this cluster cannot take the import lock yet: ${risk}`);
     }
     this.#timer = setInterval(() => this.#renew(), RENEW_MS);
   }

@@ -13,7 +13,7 @@ export function printTraffic({ rows, missing }: Top, output: Output, screenLines
   const isScreen = output.format === "table" && output.isTerminal;
   const shown = isScreen ? rows.slice(0, Math.max(1, screenLines - OTHER_LINES)) : rows;
   output.lines(shown.map(toListItem));
-  const without = `without the requests to ${missing.join(", ")}: down, or an earlier release`;
+  const without = `without the requests to ${missing.join(", ")}: no response`;
   if (isScreen) {
     if (missing.length > 0) output.print(`\n${without}`, {});
     output.print(

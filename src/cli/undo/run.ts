@@ -13,7 +13,6 @@ import {
 } from "../../client/undo.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { historyAt } from "../history/revision-times.ts";
-import { nodeBefore } from "../older-node.ts";
 import { Output } from "../output.ts";
 import { Progress } from "../progress.ts";
 import type { Session } from "../session.ts";
@@ -65,8 +64,6 @@ interface Undo {
   readonly isAtomic: boolean;
 }
 
-const OLD_NODE_LIMITS =
-  "so an undo cannot check quotas, and may skip keys whose TTL has not ended: upgrade it";
 const SLOW_LINK_ADVICE =
   "on a slow link, add --no-atomic to write in batches of 1 MiB, or raise --timeout";
 
@@ -79,8 +76,6 @@ export async function undo(
   const { caller, output } = session;
   const send = senderOf(session);
   const source = await openSource(session, send, flags);
-  const oldNode = await nodeBefore("0.4.0", caller);
-  if (oldNode !== null) session.warn(`${oldNode}, ${OLD_NODE_LIMITS}`);
   const { revision: before } = await historyAt(caller);
   const again = flags.to === undefined ? "" : ` with --to ${source.revision}`;
   const targets = targetsOf(selection);

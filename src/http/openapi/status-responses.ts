@@ -31,8 +31,7 @@ export const status = component("Status", "The status of the node.", {
         leases: count.describe("including the TTLs of keys"),
         users: count.describe("users, roles and tokens"),
       })
-      .optional()
-      .describe("the parts of used; absent before release 0.12.0"),
+      .describe("the parts of used"),
     quota: count.nullable().describe("the quota; null if not yet known"),
     disk_low: z.boolean().describe("no majority has enough disk space"),
   }),

@@ -34,7 +34,7 @@ export const top = component("Top", "The requests of the last minute, on all mem
       }),
     )
     .describe("the most requests first"),
-  missing: z.array(z.string()).describe("members that are down or run an earlier release"),
+  missing: z.array(z.string()).describe("members that did not respond"),
 });
 
 export const quotas = component("Quotas", "The prefix quotas, sorted by prefix.", {

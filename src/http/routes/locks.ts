@@ -164,9 +164,6 @@ function serializeLock({ key, token, owner, since }: HeldLock) {
   };
 }
 
-/**
- * Sent as a header, because earlier releases ignore unknown headers but reject unknown body fields.
- */
 function isPlaceKept(header: string | string[] | undefined): boolean {
   if (header === undefined || header === "true") return header !== undefined;
   throw invalidParam('Quorate-Keep-Place can only be "true"');
