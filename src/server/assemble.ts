@@ -4,6 +4,7 @@ import { EventEmitter } from "node:events";
 import { newClusterIds } from "./bootstrap/cluster-ids.ts";
 import { canRebuild } from "./bootstrap/diagnosis/at-start.ts";
 import { newIncarnation, ownPeerUrl } from "./bootstrap/local-identity.ts";
+import { baseFormatRaiser } from "../service/cluster/format-upgrade.ts";
 import { wallClockLogger } from "../service/cluster/wall-clock.ts";
 import { LeaderWatch } from "../service/cluster/leader-watch.ts";
 import type { Config } from "./config/config.ts";
@@ -21,7 +22,6 @@ import { sharedSettingsOf } from "./config/shared-settings.ts";
 import { durationMs } from "./config/values.ts";
 import type { Quota } from "../core/kv/commands/command.ts";
 import { FORMAT, FORMAT_4 } from "../core/kv/format.ts";
-import { DOWNGRADE_FORMAT } from "../core/kv/snapshot/downgrade.ts";
 import { type KvResult, KvStore } from "../core/kv/store.ts";
 import type { Runtime } from "../lib/clock.ts";
 import { nodeClock } from "../lib/clock.nodejs.ts";
@@ -86,18 +86,18 @@ export async function openNode(
   const leaders = new LeaderWatch(config.name, guard);
   const store = new KvStore(undefined, guard);
   const raftEvents: RaftEvents = new EventEmitter();
-  // Raft calls this only in its turns, when the service exists.
-  const hasWaiters = (): boolean => store.format >= FORMAT_4 && service.hasWaiters;
+  const raiseToBaseFormat = baseFormatRaiser(store, newClusterIds(self));
+  const logWallClock = wallClockLogger((now) => Date.now() - (nodeClock.now() - now));
   const { opened, identity, damage } = await open({
     identity: self.identity,
     newIncarnation,
     canRebuild: (found) => canRebuild(disk, config, found),
     raft: {
       ...raftOptions(config, self.bootstrap, limits),
-      hasWaiters,
+      // Raft calls this only in its turns, when the service exists.
+      hasWaiters: (): boolean => service.hasWaiters,
       isCongested: (peer) => transport.isCongested(peer),
       probeBacklog: (peer) => transport.probeBacklog(peer),
-      hasWriteQueue: (peer) => transport.supports(peer, "writeQueue"),
       pauseMs: followCpuLimit(jobs),
     },
     random,
@@ -108,7 +108,10 @@ export async function openNode(
     runtime: runtimeOf(context),
     transport,
     machine: store,
-    beforeProposal: wallClockLogger(store, (now) => Date.now() - (nodeClock.now() - now)),
+    beforeProposal(raft, now) {
+      raiseToBaseFormat(raft, now);
+      logWallClock(raft, now);
+    },
     onConfiguration: (now) => raftEvents.emit("configuration", now),
     onChange: (now, before) => raftEvents.emit("status", now, before),
     ...observersOf(context),
@@ -146,7 +149,6 @@ function createService(
     warn: (line) => context.log.warn(line),
     clusterIds: newClusterIds(self),
     wallClock: Date.now,
-    foundedAt: foundedAt(parts),
   });
 }
 
@@ -154,6 +156,7 @@ function walOptions(config: Config, store: KvStore, limits: () => LogLimits): Wa
   return {
     segmentBytesMax: () => limits().segmentBytes,
     isArchived: config.backupTo !== null && durationMs(config.backupLogEvery) > 0,
+    // A node that an older cluster has refused can still go back to its release.
     allowsFiller: () => store.format >= FORMAT_4,
   };
 }
@@ -198,22 +201,6 @@ function onStatus(
   if (now.leader !== null && now.leader !== now.id) void parts.peers.probeLiveness(now.leader);
 }
 
-/**
- * The last log index before the cluster's first election, or 0 unless it was just restored. A
- * restored node is recognized by having a snapshot but no recorded peers. A revision bump may
- * follow the snapshot.
- */
-function foundedAt(
-  parts: Pick<NodeComponents, "self" | "peerRegistry" | "opened" | "store">,
-): number {
-  const { self, peerRegistry, opened, store } = parts;
-  const { snapshotIndex, configuration } = opened.node.status();
-  const hasNoKnownPeers = configuration.members.every(({ id }) => peerRegistry.get(id) === null);
-  return store.format === DOWNGRADE_FORMAT && self.since === 0 && hasNoKnownPeers
-    ? snapshotIndex + 1
-    : 0;
-}
-
 /** Gives Raft's turns priority over the time-sliced work for clients. */
 function runtimeOf({ requests: { scheduler } }: Context): Runtime {
   return { ...nodeClock, defer: (run) => scheduler.deferUrgent(run), labelWork: scheduler.onWork };
@@ -236,10 +223,7 @@ function serviceOptions(
   config: Config,
   parts: Pick<NodeComponents, "self" | "peers" | "transport" | "opened">,
   { log, jobs }: Context,
-): Pick<
-  KvServiceDeps,
-  "limits" | "clientUrlOf" | "peerUrlOf" | "formatOf" | "supports" | "capacity" | "audit"
-> {
+): Pick<KvServiceDeps, "limits" | "clientUrlOf" | "peerUrlOf" | "formatOf" | "capacity" | "audit"> {
   const { self, peers, transport } = parts;
   const { node, headroom } = parts.opened;
   const { name, auditLog: path, auditFailure } = config;
@@ -257,7 +241,6 @@ function serviceOptions(
     clientUrlOf: (id) => (id === name ? config.clientUrl : clientUrlOf(id)),
     peerUrlOf: (id) => (id === name ? self.peerUrl : (peers.get(id)?.url ?? null)),
     formatOf: (id) => (id === name ? FORMAT : transport.formatOf(id)),
-    supports: (id, capability) => id === name || transport.supports(id, capability),
     capacity: capacityOf(config, headroom),
     audit: path === null ? null : openAuditLog({ node: name, path, isStrict, log }, jobs),
   };

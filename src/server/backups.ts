@@ -67,7 +67,7 @@ function backupSourceOf(parts: NodeComponents): BackupSource {
     },
     async mayPeerContinue(index) {
       const reports = await reportsOf(peerIds());
-      return reports.some(({ archivesFrom = 0 }) => archivesFrom !== null && archivesFrom <= index);
+      return reports.some(({ archivesFrom }) => archivesFrom !== null && archivesFrom <= index);
     },
     async peerClaims() {
       const reports = await reportsOf(peerIds().filter(isRunning));

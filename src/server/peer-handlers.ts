@@ -126,11 +126,10 @@ async function helloReply(
   };
 }
 
-function joinsOf({ self, service, store, transport }: NodeComponents): JoinHandler {
+function joinsOf({ self, service, transport }: NodeComponents): JoinHandler {
   return new JoinHandler({
     self,
     members: service.members,
-    store,
     timeouts: service.timeouts,
     catchUp: () => service.catchUpForPeer(),
     vouch: (peer, claim) => confirmPeerIdentity(transport, peer, claim),

@@ -3,6 +3,7 @@ import { createPeerAdmission } from "../service/cluster/admission.ts";
 import { withFlagsOf } from "./config/etcd/translate.ts";
 import { clusterMismatchMessage } from "../service/cluster/cluster-mismatch.ts";
 import { PeerVerifier } from "../service/cluster/peer-verifier.ts";
+import { ReleaseCheck } from "../service/cluster/release-check.ts";
 import { provesRollback } from "../service/cluster/rollback-detection.ts";
 import { FORMAT } from "../core/kv/format.ts";
 import { memberOf } from "../core/raft/membership.ts";
@@ -64,7 +65,7 @@ interface Activation
 
 function peerServer(parts: NodeComponents, context: Context, activation: Activation): PeerServer {
   const { config, log, requests, monitoring, connections } = context;
-  const { isRunning, onRollbackDetected, onForeignCluster } = activation;
+  const { isRunning, onForeignCluster } = activation;
   const { self, peerRegistry, opened, peers, transport } = parts;
   peers.listen();
   const { node } = opened;
@@ -90,7 +91,7 @@ function peerServer(parts: NodeComponents, context: Context, activation: Activat
   });
   return createPeerServer({
     self,
-    admission: admissionOf(parts, { proofs, isInUse, onRollbackDetected, log }),
+    admission: admissionOf(parts, { ...activation, proofs, isInUse, log }),
     handlers: peerHandlers(parts, {
       config,
       report: monitoring.watch(parts),
@@ -118,15 +119,20 @@ function peerServer(parts: NodeComponents, context: Context, activation: Activat
 
 type AdmissionParts = Pick<
   PeerTarget & Activation & Context,
-  "proofs" | "isInUse" | "onRollbackDetected" | "log"
+  "proofs" | "isInUse" | "isRunning" | "onRollbackDetected" | "log"
 >;
 
 function admissionOf(
   { self, peerRegistry, peers, service, store, transport, opened: { node } }: NodeComponents,
-  { proofs, isInUse, onRollbackDetected, log }: AdmissionParts,
+  { proofs, isInUse, isRunning, onRollbackDetected, log }: AdmissionParts,
 ): Admission {
   const onOutdated = throttled(({ from }: Sender) => {
     log.error(`refused: ${from} runs an older version that cannot read this data: upgrade it`);
+  });
+  const releases = new ReleaseCheck({
+    guard: store.guard,
+    // A node opens no stream until it is confirmed that it may take part in the cluster.
+    probe: async (peer) => (isRunning() ? transport.probeRelease(peer) : null),
   });
   return createPeerAdmission({
     node,
@@ -135,10 +141,13 @@ function admissionOf(
     recordAddress: (sender) => peers.recordAddress(sender),
     recordRequest: (sender) => peers.recordRequest(sender),
     isInUse,
-    isOutdated(sender) {
-      const isOlder = (sender.format ?? transport.formatOf(sender.from) ?? FORMAT) < store.format;
-      if (isOlder) onOutdated(sender);
-      return isOlder;
+    checkVersion(sender) {
+      const release = releases.releaseOf(sender);
+      if (release === null) return "later";
+      if (release === "older") return "old release";
+      if ((sender.format ?? FORMAT) >= store.format) return "yes";
+      onOutdated(sender);
+      return "old format";
     },
     isOwnStateCorrupt(sender) {
       const isRolledBack = provesRollback(sender, self, node.currentMembers());

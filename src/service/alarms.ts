@@ -3,7 +3,6 @@ import type { ReadBarrier } from "./cluster/read-barrier.ts";
 import { QUOTA_WARNING_RATIO } from "./cluster/space-warning.ts";
 import { activeAlarms, type AlarmChange, type RaisedAlarm } from "../core/kv/alarms.ts";
 import { encodeCommand } from "../core/kv/commands/command.ts";
-import { FORMAT_3, FORMAT_4 } from "../core/kv/format.ts";
 import { FIXED_RULES } from "../core/kv/rules.ts";
 import type { KvStore } from "../core/kv/store.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
@@ -60,31 +59,24 @@ export class Alarms {
     await propagation.complete(call.deadline);
   }
 
-  /**
-   * Takes, renews or releases the import lock. Resolves to whether the lock is held. It cannot be
-   * held while a member runs an earlier release.
-   */
-  async setImportLock(isOn: boolean, call: Call): Promise<boolean> {
-    const { readBarrier, permissions, store, leaders, write } = this.#deps;
+  /** Takes, renews or releases the import lock. */
+  async setImportLock(isOn: boolean, call: Call): Promise<void> {
+    const { readBarrier, permissions, leaders, write } = this.#deps;
     await readBarrier.waitLinearizable(call);
     permissions.authorize(call, "root");
-    if (store.format < FORMAT_4) return false;
     const lock = { kind: "import", member: leaders.self, neededBytes: 0, isOn } as const;
     await write(encodeCommand({ type: "alarm", ...lock }), call.deadline);
-    return isOn;
   }
 
-  /**
-   * Raises the alarm after a write of this size was rejected for space, if the format allows it.
-   */
+  /** Raises the alarm after a write of this size was rejected for space. */
   async onRefused(bytes: number, deadline: Millis): Promise<void> {
     const { store, node, clock, leaders, write } = this.#deps;
-    const { quota, usedBytes, format } = store;
+    const { quota, usedBytes } = store;
     const isKnown = this.active.some(({ kind, raisedAt }) => {
       const isRecent = node.clusterTime() - raisedAt < FIXED_RULES.alarmLingerMs / 2;
       return kind === "noSpace" || (kind === "refused" && (isRecent || !quota.keepsHistory));
     });
-    if (isKnown || format < FORMAT_3) return;
+    if (isKnown) return;
     // Caps the required space, so that one huge rejected write cannot keep the alarm raised.
     const wanted = Math.min(bytes, Math.floor(quota.bytes * (1 - QUOTA_WARNING_RATIO)));
     const neededBytes = quota.isDiskLow ? 0 : Math.max(wanted, quota.bytes - usedBytes + 1);

@@ -62,7 +62,7 @@ export class History {
       throw new ServiceError("REVISION_IN_FUTURE", text, { details });
     }
     if (times.oldest === null) {
-      const text = "revisions get times once all members are upgraded: use a revision";
+      const text = "the revisions of this cluster have no times yet: use a revision";
       // Times will begin after the requested one. Only a stale read can have missed their start.
       const retryable = call.consistency === "stale";
       throw new ServiceError("NOT_READY", text, { retryable });

@@ -3,7 +3,7 @@ import type { Clock, Millis } from "../lib/clock.ts";
 import { rangeRequirement } from "../core/kv/auth/authorize.ts";
 import type { AccessRefusal } from "../core/kv/auth/users.ts";
 import type { PlainCommand, Quota } from "../core/kv/commands/command.ts";
-import type { ClusterIds } from "../core/kv/format.ts";
+import { BASE_FORMAT, type ClusterIds } from "../core/kv/format.ts";
 import type { Lease } from "../core/kv/leases.ts";
 import type { KvResult, KvStore } from "../core/kv/store.ts";
 import type { LeaseId } from "../core/kv/mvcc/version.ts";
@@ -32,13 +32,13 @@ import { readIndexCalls } from "./cluster/leader-calls.ts";
 import { LagMonitor, type LagMonitorDeps } from "./cluster/lag-monitor.ts";
 import { LeaderLoss } from "./cluster/leader-loss.ts";
 import type { Leadership, LeaderWatch } from "./cluster/leader-watch.ts";
-import { type ExpiryDeps, Renewals, startExpiry } from "./leases.ts";
+import { Renewals, startExpiry } from "./leases.ts";
 import type { ServiceLimits } from "./limits.ts";
 import { ClientRequestStats } from "./cluster/client-request-stats.ts";
 import { Locks } from "./locks/locks.ts";
 import { Members, type MembersDeps } from "./cluster/members.ts";
 import { MemberSettings, type MemberSettingsDeps } from "./cluster/member-settings.ts";
-import { FormatUpgrade } from "./cluster/format-upgrade.ts";
+import { raiseFormat } from "./cluster/format-upgrade.ts";
 import { type MemberCapacity, QuotaManager } from "./cluster/quota-manager.ts";
 import { logClockStep } from "./cluster/wall-clock.ts";
 import { Reads } from "./reads.ts";
@@ -89,15 +89,12 @@ export interface KvServiceDeps extends Addresses, Pick<MemberSettingsDeps, "shar
   readonly signedTokens: SignedTokens | null;
   /** Returns the newest format that a member can read, or null if it has never responded. */
   readonly formatOf: (id: NodeId) => number | null;
-  readonly supports: ExpiryDeps["supports"];
-  /** The ids to store with the first command, if this node leads a new cluster. */
+  /** The ids that this node stores if it leads a new cluster. */
   readonly clusterIds?: ClusterIds;
   /** Returns the wall-clock time in Unix milliseconds. If omitted, revisions have no times. */
   readonly wallClock?: () => number;
   /** Logs a warning for the operator. */
   readonly warn?: (line: string) => void;
-  /** The last log index before the cluster's first election. Defaults to 0. */
-  readonly foundedAt?: number;
 }
 
 /** The scrub rereads all files periodically to detect damage on disk. */
@@ -159,7 +156,6 @@ export class KvService {
   readonly #readBarrier: ReadBarrier;
   readonly #writing: WriteCommandDeps;
   readonly #quota: QuotaManager;
-  readonly #formatUpgrade: FormatUpgrade;
   readonly #renewing: RenewLeaseDeps;
   #isCaughtUp = false;
   readonly #caughtUpCallbacks: (() => void)[] = [];
@@ -217,7 +213,6 @@ export class KvService {
     this.consistencyCheck = new ConsistencyCheck({ store, scheduler, term, capacity, timeouts });
     this.memberSettings = new MemberSettings(deps);
     this.#quota = this.#createQuotaManager();
-    this.#formatUpgrade = new FormatUpgrade(deps);
     this.requestLimit =
       requestsPerSecond === null ? null : new RequestRateLimit(requestsPerSecond, clock);
   }
@@ -248,14 +243,14 @@ export class KvService {
 
   /** Starts compaction, lease expiry, and the detection of leader loss and lag. */
   start(jobs: Jobs): void {
-    const { node, leaders, limits, foundedAt = 0 } = this.#deps;
+    const { node, store, leaders, limits } = this.#deps;
     const { scheduler } = this;
     const lead = () => {
+      if (leaders.leader !== leaders.self) return;
       // The log of a new cluster has only the entry that begins its first term.
-      const isNew = node.status().lastIndex <= foundedAt + 1;
-      if (!isNew || leaders.leader !== leaders.self) return;
-      const format = this.#formatUpgrade.begin();
-      this.#quota.begin(this.consistencyCheck.capacity, format);
+      if (node.status().lastIndex <= 1) this.#quota.begin(this.consistencyCheck.capacity);
+      // An empty proposal is enough to run `baseFormatRaiser`.
+      if (store.format < BASE_FORMAT) node.submit([], () => {});
     };
     lead();
     jobs.onStop(leaders.listen(lead));
@@ -271,7 +266,7 @@ export class KvService {
   onRound(term: Term, responses: readonly MemberCapacity[]): void {
     this.memberSettings.onRound(term, responses);
     this.#quota.update(term, responses);
-    this.#formatUpgrade.update(responses);
+    raiseFormat(this.#deps, responses);
     logClockStep(this.#deps);
   }
 

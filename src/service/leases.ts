@@ -7,16 +7,15 @@ import type { KvStore } from "../core/kv/store.ts";
 import type { LeaseId } from "../core/kv/mvcc/version.ts";
 import type { RaftNode } from "../core/driver/node.ts";
 import type { ProposalRefusal } from "../core/raft/message.ts";
-import type { NodeId, Position, Term } from "../core/raft/types.ts";
+import type { Position, Term } from "../core/raft/types.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { Jobs } from "../lib/jobs.nodejs.ts";
 import { ServiceError } from "../net/request/errors.ts";
-import type { Capability } from "../net/peer/wire/capabilities.ts";
 import type { LeaderWatch } from "./cluster/leader-watch.ts";
 import type { Writer } from "./writes.ts";
 
 export interface RenewalsDeps {
-  readonly writer: Pick<Writer, "write" | "refusalOf">;
+  readonly writer: Pick<Writer, "write">;
   readonly clock: Clock;
 }
 
@@ -44,10 +43,7 @@ export class Renewals {
 
   /** Resolves to null if the lease does not exist. Rejects like `Writer.write`. */
   renew(id: LeaseId, deadline: Millis): Promise<Lease | null> {
-    const { writer, clock } = this.#deps;
-    // Check each lease separately, so that one lease cannot fail the whole batch.
-    const refusal = writer.refusalOf(encodeCommand({ type: "renew", ids: [id] }));
-    if (refusal !== null) return Promise.reject(refusal);
+    const { clock } = this.#deps;
     return new Promise((resolve, reject) => {
       const stopTimer = clock.after(deadline - clock.now(), () => {
         reject(new ServiceError("COMMIT_TIMEOUT", "the renewal was not confirmed in time"));
@@ -95,14 +91,9 @@ export class Renewals {
 }
 
 export interface ExpiryDeps {
-  readonly node: Pick<
-    RaftNode<unknown>,
-    "submit" | "whenApplied" | "clusterTime" | "currentMembers"
-  >;
+  readonly node: Pick<RaftNode<unknown>, "submit" | "whenApplied" | "clusterTime">;
   readonly store: KvStore;
   readonly leaders: LeaderWatch;
-  /** Whether a member is known to have this capability. */
-  readonly supports: (id: NodeId, capability: Capability) => boolean;
 }
 
 /** The interval between expiry checks, while an entry is due within `LOOKAHEAD_MS`. */
@@ -116,12 +107,9 @@ export const EXPIRED_KEYS_MAX = 1_000;
  * it in between, so only a restart of a majority loses the unlogged part.
  */
 const TICK_MS = 60_000;
-/** The interval while there are leases, and a member may get cluster time only from the log. */
-const MIXED_TICK_MS = 500;
 
 /** Expires leases and tokens while this node is the leader. */
-export function startExpiry(deps: ExpiryDeps, jobs: Jobs): void {
-  const { node, store, leaders } = deps;
+export function startExpiry({ node, store, leaders }: ExpiryDeps, jobs: Jobs): void {
   let pendingTerm: Term | null = null;
   // One entry at a time: on a slow disk, every check would otherwise propose it again.
   const propose = (command: PlainCommand): void => {
@@ -135,7 +123,7 @@ export function startExpiry(deps: ExpiryDeps, jobs: Jobs): void {
   const isDueSoon = (): boolean => {
     if (leaders.leader !== leaders.self) return false;
     const soon = node.clusterTime() + LOOKAHEAD_MS;
-    return store.leases.due(soon, 1).length > 0 || soon >= nextTick(deps);
+    return store.leases.due(soon, 1).length > 0 || soon >= nextTick(store);
   };
   const intervalMs = (): number =>
     store.guard.contained("lease expiry", isDueSoon) ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS;
@@ -147,7 +135,7 @@ export function startExpiry(deps: ExpiryDeps, jobs: Jobs): void {
     const ids = isFrozen ? [] : store.leases.due(clusterTime, EXPIRED_KEYS_MAX);
     // If this entry is lost, the next check proposes it again. Expiring twice is harmless.
     if (ids.length > 0) propose({ type: "expire", ids });
-    else if (clusterTime >= nextTick(deps)) propose({ type: "clock" });
+    else if (clusterTime >= nextTick(store)) propose({ type: "clock" });
   };
   jobs.every("lease expiry", intervalMs, () => store.guard.contained("lease expiry", poll));
 }
@@ -156,11 +144,8 @@ export function startExpiry(deps: ExpiryDeps, jobs: Jobs): void {
  * When the next `clock` entry is due. The store sees a token or an alarm end only through logged
  * cluster time.
  */
-function nextTick({ node, store, supports }: ExpiryDeps): number {
+function nextTick(store: KvStore): number {
   const { clusterTime, leases, users, alarms, quota } = store;
-  const { members } = node.currentMembers().configuration;
-  if (leases.size > 0 && !members.every(({ id }) => supports(id, "clusterTime")))
-    return clusterTime + MIXED_TICK_MS;
   const alarm = alarms.find(({ kind }) => kind === "refused");
   const alarmEnd = alarm === undefined ? 0 : minAlarmEnd(alarm, quota);
   const latest = alarmEnd > clusterTime ? alarmEnd : Number.POSITIVE_INFINITY;

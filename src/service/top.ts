@@ -34,7 +34,7 @@ export interface TopDeps {
 export interface TopReport {
   /** The rows, with the most requests first. */
   readonly rows: readonly TrafficRow[];
-  /** The members whose requests are not included: they are down, or run an earlier release. */
+  /** The members whose requests are not included: they are down. */
   readonly missing: readonly NodeId[];
 }
 

@@ -3,8 +3,6 @@
  * they never wait behind other writes, and neither kind can use up the limits of the other.
  */
 import type { Backlog } from "../core/driver/backlog.ts";
-import type { NodeId } from "../core/raft/types.ts";
-import type { Capability } from "../net/peer/wire/capabilities.ts";
 import { asCallError } from "../net/peer/sending/peer-link.ts";
 import {
   forwardCalls,
@@ -26,7 +24,6 @@ export interface WriteLimits {
 export interface WriteLaneDeps extends LeaderCallsDeps, Pick<WriteQueueDeps, "timeouts"> {
   readonly backlog: Pick<Backlog, "deliveredIndex" | "onLateWrites">;
   readonly limits: WriteLimits;
-  readonly supports: (id: NodeId, capability: Capability) => boolean;
 }
 
 export class WriteLane {
@@ -42,12 +39,7 @@ export class WriteLane {
     this.#deps = deps;
     this.isUrgent = kind === "renewals";
     const { windowBytesMin } = deps.limits;
-    this.queue = new WriteQueue({
-      ...deps,
-      windowBytesMin,
-      isPaced: () => this.#isPaced(),
-      onLate: () => this.#reportLate(),
-    });
+    this.queue = new WriteQueue({ ...deps, windowBytesMin, onLate: () => this.#reportLate() });
     this.forwarding = forwardCalls(deps);
   }
 
@@ -63,12 +55,6 @@ export class WriteLane {
   leave(bytes: number): void {
     this.#writes -= 1;
     this.#bytes -= bytes;
-  }
-
-  /** A leader of an earlier release judges its link by its log, so the writes must wait there. */
-  #isPaced(): boolean {
-    const { leaders, supports } = this.#deps;
-    return leaders.leader === null || supports(leaders.leader, "writeQueue");
   }
 
   /**

@@ -24,8 +24,6 @@ export interface WriteQueueDeps {
   readonly guard: Guard;
   readonly timeouts: Pick<Timeouts, "peerMs" | "requestMs" | "silenceMs">;
   readonly windowBytesMin: number;
-  /** If false, writes bypass the window. */
-  readonly isPaced: () => boolean;
   /** Called repeatedly while writes fail here, or wait for longer than a request timeout. */
   readonly onLate: () => void;
 }
@@ -162,10 +160,8 @@ export class WriteQueue {
 
   #send(ticket: Ticket, now: number): void {
     ticket.since = now;
-    if (this.#deps.isPaced()) {
-      this.#sent.add(ticket);
-      this.#sentBytes += ticket.bytes;
-    }
+    this.#sent.add(ticket);
+    this.#sentBytes += ticket.bytes;
     ticket.write.onTurn(ticket);
   }
 

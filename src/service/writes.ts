@@ -5,21 +5,17 @@
  */
 import { hasAlarm } from "../core/kv/alarms.ts";
 import {
-  decodeCommand,
   encodeValidatedCommand,
   type IdempotentCommand,
   type PlainCommand,
 } from "../core/kv/commands/command.ts";
-import { formatOf } from "../core/kv/format.ts";
-import { withLegacyTtlEncoding } from "../core/kv/commands/legacy-ttl.ts";
-import { mayIncludeFirstRelease } from "../core/kv/state.ts";
+import { BASE_FORMAT, formatOf } from "../core/kv/format.ts";
 import { unmetRequirement } from "../core/kv/auth/authorize.ts";
 import type { KvResult, KvStore } from "../core/kv/store.ts";
 import { validateCommand } from "../core/kv/commands/validate.ts";
 import type { RaftNode } from "../core/driver/node.ts";
 import type { Outcome } from "../core/driver/waiters.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
-import type { Timeouts } from "../lib/timeouts.ts";
 import { PeerCallError } from "../net/peer/sending/peer-link.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import type { ReadBarrier } from "./cluster/read-barrier.ts";
@@ -46,7 +42,7 @@ export interface WriterDeps {
   /** Writes that do not fit into this node's store are refused before they are sent. */
   readonly store: Pick<
     KvStore,
-    "hasRoom" | "format" | "quota" | "commands" | "alarms" | "guard" | "users" | "leases"
+    "hasRoom" | "format" | "quota" | "alarms" | "guard" | "users" | "leases"
   >;
   readonly readBarrier: Pick<ReadBarrier, "waitForReadIndex">;
   readonly leaders: LeaderWatch;
@@ -60,7 +56,6 @@ export interface WriterDeps {
   readonly load: ClientRequestStats;
   readonly traffic: Pick<Traffic, "onWrite">;
   readonly permissions: Permissions;
-  readonly timeouts: Pick<Timeouts, "peerMs">;
 }
 
 /**
@@ -83,11 +78,6 @@ export class Writer {
 
   constructor(deps: WriterDeps) {
     this.#deps = deps;
-  }
-
-  /** Returns an error if older members cannot decode the command, and otherwise null. */
-  refusalOf(command: Uint8Array): ServiceError | null {
-    return isReadable(command, this.#deps.store) ? null : tooNew();
   }
 
   /**
@@ -159,14 +149,12 @@ export class Writer {
 
 class PendingWrite implements LeaderRequestSteps, QueuedWrite {
   readonly #deps: WriterDeps;
-  #command: Uint8Array;
+  readonly #command: Uint8Array;
   readonly #deadline: Millis;
   readonly #lane: WriteLane;
   readonly #end: (result: KvResult | Error) => void;
   readonly #request: LeaderRequest;
   #isChecked = false;
-  /** When this write first saw that the cluster had applied no commands. */
-  #foundEmptyAt: Millis | null = null;
   /** A leader has appended the command, so it will be applied or replaced by another entry. */
   #isAppended = false;
   /** The next backoff delay if the leader is busy. */
@@ -202,8 +190,6 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
     this.#isAppended = false;
     const isPossible = store.hasRoom(this.#command) && isReadable(this.#command, store);
     if (!this.#isChecked && !isPossible) return this.#catchUpAndRecheck();
-    if (!this.#isChecked && encodeForFirstRelease(this.#command, store) !== null)
-      return this.#catchUpAndRecheck();
     this.#isChecked = true;
     this.#ticket = this.#lane.queue.add(this, this.#command.length, this.#deadline);
   }
@@ -234,19 +220,14 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
    * write, which then must not be reported as "not applied".
    */
   #catchUpAndRecheck(): void {
-    const { store, readBarrier, clock } = this.#deps;
+    const { store, readBarrier } = this.#deps;
     this.#withdraw = () => true;
     const decide = () => {
       if (this.#request.isEnded) return;
-      // A new cluster's first command raises its format, and should arrive soon. If it does not,
-      // this is an empty cluster from an older release.
-      if (store.commands === 0) {
-        this.#foundEmptyAt ??= clock.now();
-        if (clock.now() - this.#foundEmptyAt < this.#deps.timeouts.peerMs)
-          return this.#request.retry();
-      }
+      // The leader's first command raises the format, and should arrive soon.
+      if (store.format < BASE_FORMAT && !isReadable(this.#command, store))
+        return this.#request.retry();
       this.#isChecked = true;
-      this.#command = encodeForFirstRelease(this.#command, store) ?? this.#command;
       if (!isReadable(this.#command, store)) this.#finish(tooNew());
       else if (store.hasRoom(this.#command)) this.#request.attempt();
       else this.#finish(noSpace());
@@ -332,12 +313,14 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
   }
 
   onDeadline(): void {
-    const { leader } = this.#deps.leaders;
+    const { leaders, store } = this.#deps;
+    const { leader } = leaders;
     if (this.#leaveQueue()) return this.#finish(congested());
     if (!this.#tryWithdraw()) {
       const text = "the write was not confirmed in time: it may have been applied, or may yet be";
       return this.#finish(new ServiceError("COMMIT_TIMEOUT", text));
     }
+    if (leader !== null && !isReadable(this.#command, store)) return this.#finish(tooNew());
     if (leader !== null && this.#backoffMs > BACKOFF_MIN_MS) return this.#finish(overloaded());
     const text = leader === null ? "no leader is known" : `the leader ${leader} cannot be reached`;
     this.#finish(new ServiceError("NO_LEADER", `${text}: the write was not applied`));
@@ -363,13 +346,6 @@ function noop(): void {}
 
 function isReadable(command: Uint8Array, { format }: Pick<KvStore, "format">): boolean {
   return formatOf(command) <= format;
-}
-
-/** Re-encodes the command for the first release. Returns null if no change is needed. */
-function encodeForFirstRelease(command: Uint8Array, store: WriterDeps["store"]): Uint8Array | null {
-  if (!mayIncludeFirstRelease(store)) return null;
-  const older = encodeValidatedCommand(withLegacyTtlEncoding(decodeCommand(command)));
-  return older.every((byte, at) => byte === command[at]) ? null : older;
 }
 
 /** The error for a command that older members cannot decode, and would exit on. */

@@ -145,12 +145,15 @@ describe.each(versions)("the data directories written by %s", (version) => {
     });
   });
 
-  test("can start a cluster that serves the recorded data and accepts writes", async () => {
+  test.each([
+    ["all members", KEPT],
+    ["one member down", KEPT.filter((name) => name !== "n3")],
+  ])("a cluster with %s serves the recorded data, and accepts writes", async (_, first) => {
     const nodes = new GoldenNodes(copyOf(version));
     onTestFinished(() => nodes.kill());
-    for (const name of KEPT) nodes.start(name);
+    for (const name of first) nodes.start(name);
     await nodes.ready();
-    for (const name of KEPT) {
+    for (const name of first) {
       const isThere = async () => {
         const { body } = await call(`${clientUrl(name)}/v1/status`);
         return Number(body["revision"]) >= expected.revision;
@@ -173,6 +176,13 @@ describe.each(versions)("the data directories written by %s", (version) => {
       headers: { "idempotency-key": "new" },
     });
     expect(written.body["mod_revision"]).toBe(expected.revision + 1);
+    // Prefix quotas and the times of revisions need a later format than the oldest data has.
+    const quota = { method: "PUT", body: { prefix: "new/", max_keys: 5 } };
+    expect((await callWithRetry([{ url: clientUrl("n4") }], "/v1/quotas", quota)).status).toBe(200);
+    const time = await call(`${clientUrl("n1")}/v1/history?revision=${expected.revision + 1}`);
+    expect(time.body["time"]).toEqual(expect.any(String));
+    for (const name of KEPT) if (!first.includes(name)) nodes.start(name);
+    await nodes.ready();
     const at = `/v1/admin/hash?consistency=stale&min_revision=${expected.revision + 1}`;
     const hashes = await Promise.all(KEPT.map((name) => call(clientUrl(name) + at)));
     expect(new Set(hashes.map(({ body }) => body["hash"])).size).toBe(1);

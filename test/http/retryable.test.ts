@@ -8,8 +8,8 @@ let site: Site;
 let lab: Lab;
 
 beforeAll(async () => {
-  // In the first format, as during an upgrade from 0.1.0, revisions have no times.
-  ({ site, lab } = await Site.singleNode({ lab: { format: 1 } }));
+  // The lab logs no wall clock, so revisions have no times.
+  ({ site, lab } = await Site.singleNode());
 });
 
 afterAll(async () => {

@@ -1,109 +1,82 @@
-/** A rolling upgrade from version 0.1 under write load, as in docs/OPERATIONS.md. */
-import { execFile } from "node:child_process";
-import { join } from "node:path";
-import { promisify } from "node:util";
-import { expect, onTestFinished, test } from "vitest";
-import { QuorateClient } from "../../src/client/index.ts";
-import { unpackOldVersion } from "../golden/old-version.ts";
-import { freePorts } from "../support/ports.ts";
-import { sized } from "../support/sized.ts";
+/**
+ * Which releases may share a cluster. All nodes run this release, and proxies remove the headers
+ * that an earlier release lacks.
+ */
+import { expect, test } from "vitest";
 import { call, keyUrl } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
-import { PROGRAM } from "../support/node-process.ts";
+import { HIDDEN_HEADERS, withoutHeaders } from "../support/release-headers.ts";
+import { callWithRetry } from "../support/retry.ts";
 import { until } from "../support/until.ts";
-import { Writers } from "../support/writers.ts";
 
-const WRITERS = 4;
-/** More than version 0.1 can read. */
-const LARGE = "x".repeat(1.2 * 1024 * 1024);
+const ADVICE = "upgrade all nodes to 0.12.0 first, or stop all nodes";
 
-/** Runs a second process on a member's directory, without `flock`, and returns its output. */
-async function runBeside({ name, dataDir }: Member, program: string): Promise<string> {
-  const [client, peer] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
-  const flags = [
-    "--name",
-    name,
-    "--data-dir",
-    dataDir,
-    "--client-listen",
-    client,
-    "--peer-listen",
-    peer,
-  ];
-  const options = { env: { PATH: dataDir }, timeout: 60_000 };
-  const ended = promisify(execFile)(process.execPath, [program, "serve", ...flags], options);
-  return (await ended.catch((error) => error)).stdout;
+/** Makes `observers` see `shown` as nodes of this release, on connections that open from now on. */
+function showAs(release, shown: readonly Member[], observers: readonly Member[]): void {
+  for (const [targets, senders, side] of [
+    [shown, observers, "response"],
+    [observers, shown, "request"],
+  ]) {
+    for (const { proxy } of targets) {
+      proxy.rewriteWith((chunk, from, actual) => {
+        const applies = actual === side && senders.some(({ name }) => name === from);
+        return applies ? withoutHeaders(chunk, HIDDEN_HEADERS[release]) : chunk;
+      });
+    }
+  }
 }
 
-test("three version 0.1 nodes are upgraded under load, and no request fails", async () => {
-  const old = unpackOldVersion();
-  onTestFinished(() => old.remove());
-  const oldProgram = join(old.folder, "main.js");
-  const cluster = await Cluster.start({ stopped: true });
-  onTestFinished(() => cluster[Symbol.asyncDispose]());
-  for (const member of cluster.members) {
-    member.program = oldProgram;
-    member.start();
-  }
-  await cluster.ready();
-  const endpoints = cluster.members.map(({ url }) => url);
-  const client = new QuorateClient({ endpoints, timeoutMs: 60_000 });
-  onTestFinished(() => client.close());
-  const writers = new Writers(({ key }) => client.put(key, key), WRITERS, {
-    pauseMs: sized(50, 0),
-  });
-  const putLarge = async (member: Member) => {
-    const reply = await call(keyUrl(member, "large"), { method: "POST", body: { value: LARGE } });
-    return reply.status;
-  };
+function adviceIn({ process }: Member): readonly string[] {
+  return process.messages("error").filter((line) => line.includes(ADVICE));
+}
 
-  for (const [at, member] of cluster.members.entries()) {
-    expect(await member.stop()).toEqual({ code: 0, signal: null });
-    member.program = PROGRAM;
-    member.start();
-    await cluster.ready();
-    const before = writers.acknowledged.length;
-    const active = () => new Set(writers.acknowledged.slice(before).map(({ writer }) => writer));
-    await until("all writers make progress", () => active().size === WRITERS);
-    if (at === 2) break;
-    expect(await putLarge(member)).toBe(503);
-  }
-  const [first] = cluster.members as [Member];
-  await until("all members can read large values", async () => (await putLarge(first)) === 200);
-  await writers.stop();
-  expect(await writers.missing(first)).toEqual([]);
+async function write(member: Member, key: string): Promise<number> {
+  const request = { method: "PUT", body: { value: "v" }, headers: { "idempotency-key": key } };
+  return (await callWithRetry([member], `/v1/kv/${key}`, request)).status;
+}
 
-  // From now on, version 0.1 cannot read the members' data directories.
-  expect((await call(`${first.url}/v1/admin/snapshot`, { method: "POST" })).status).toBe(200);
-  expect(await runBeside(first, oldProgram)).toMatch(/newer version of Quorate|is in use by/);
-  await first.stop();
-  first.program = oldProgram;
-  const process = first.start();
-  expect((await process.exited).code).toBe(1);
-  expect(process.messages("fatal")).toEqual([expect.stringMatching(/newer version of Quorate/)]);
-  expect(process.stderr).toBe("");
-});
-
-test("a version 0.1 node that joins a newer cluster is refused until it is upgraded", async () => {
-  const old = unpackOldVersion();
-  onTestFinished(() => old.remove());
-  await using cluster = await Cluster.start({ size: 1, settings: { "snapshot-entries": 10 } });
+test.each([
+  ["the first node that is upgraded from an older release", true],
+  ["a node that goes back to an older release", false],
+])("%s is refused, and the other nodes are not disturbed", async (_, isNewer) => {
+  await using cluster = await Cluster.start({ partitionable: true });
+  const [odd] = await cluster.followers();
+  const others = cluster.members.filter((member) => member !== odd);
+  const [old, current] = isNewer ? [others, [odd]] : [[odd], others];
+  await odd.stop();
   const leader = await cluster.leader();
-  // The new node needs a snapshot, whose format looks like damage to version 0.1.
-  for (let left = 40; left > 0; left--) {
-    await call(keyUrl(leader, "k"), { method: "POST", body: { value: "v" } });
+  expect(await write(leader, "missed")).toBe(201);
+  const { term } = await leader.status();
+
+  showAs("older", old, current);
+  odd.start();
+  for (const member of [odd, leader])
+    await until(`${member.name} says what to do`, () => adviceIn(member).length > 0);
+  const refused = await call(keyUrl(odd, "refused"), {
+    method: "POST",
+    body: { value: "v" },
+    headers: { "quorate-timeout-ms": "2000" },
+  });
+  expect(refused.body).toMatchObject({ outcome: "not_applied" });
+  expect(await odd.isReady()).toBe(false);
+  expect((await call(`${odd.url}/v1/kv/missed?consistency=stale`)).status).not.toBe(200);
+  expect(await write(leader, "meanwhile")).toBe(201);
+  expect(await leader.status()).toMatchObject({ term, role: "leader" });
+
+  // The old nodes restart with the previous release, which may share the cluster.
+  showAs("previous", old, current);
+  for (const member of old) {
+    await member.stop();
+    member.start();
   }
-  const late = await cluster.createJoiner("n2");
-  late.program = join(old.folder, "main.js");
-  late.start();
-  const hasLogged = ({ process }: Member, text: string) =>
-    process.messages("error").some((line) => line.includes(text));
-  await until("the old node logs the reason", () =>
-    hasLogged(late, "than n2 can read: upgrade n2"),
-  );
-  await until("the leader logs it too", () => hasLogged(leader, "n2 runs an older version"));
-  await late.kill();
-  late.program = PROGRAM;
-  late.start();
   await cluster.ready();
+  for (const { name } of cluster.members) {
+    const transfer = { method: "POST", body: { target: name } };
+    await until(`${name} leads`, async () => {
+      await call(`${odd.url}/v1/cluster/leader`, transfer);
+      return (await cluster.leader()).name === name;
+    });
+    for (const member of cluster.members)
+      expect(await write(member, `${name}-${member.name}`)).toBe(201);
+  }
 });

@@ -34,6 +34,8 @@ import type { StorageError } from "../../src/core/storage/storage-error.ts";
 import type { ForwardReply, MembershipRequest } from "../../src/net/peer/wire/call-schemas.ts";
 import type { RelayedRenewal } from "../../src/net/peer/wire/renewal-schemas.ts";
 import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
+import { baseFormatRaiser } from "../../src/service/cluster/format-upgrade.ts";
+import { sharedSettingsFor } from "../support/shared-settings.ts";
 import { eventually } from "../support/until.ts";
 import { Jobs } from "../../src/lib/jobs.nodejs.ts";
 
@@ -74,8 +76,8 @@ export interface LabOptions {
   /** Take a snapshot after this many entries, and keep no trailing entries. */
   readonly snapshotEntries?: number;
   readonly segmentBytes?: number;
-  /** The format that all members can read (see format.ts). Defaults to the newest. */
-  readonly format?: number;
+  /** Leaves the cluster in format 1, as a leader of 0.12.0 does while a member is down. */
+  readonly keepsOldFormat?: boolean;
   /** Each node's capacity. Unlimited by default. */
   readonly capacityOf?: (id: NodeId) => Quota;
 }
@@ -96,10 +98,6 @@ export class Lab {
   #stoppedAt: Millis | null = null;
   /** How far the nodes' clock is behind the real one. */
   #behindMs = 0;
-
-  get #format(): number {
-    return this.#options.format ?? FORMAT;
-  }
 
   private constructor(options: LabOptions) {
     this.#options = options;
@@ -139,7 +137,8 @@ export class Lab {
         throw new Error("no leader yet");
       }
       const leading = this.get(id);
-      if (leading.store.format < this.#format) throw new Error("the cluster has no format yet");
+      const hasFormat = this.#options.keepsOldFormat || leading.store.format === FORMAT;
+      if (!hasFormat) throw new Error("the cluster has no format yet");
       return leading;
     });
     await leader.service.reads.get(keyFor("any"), null, linearizable());
@@ -213,6 +212,7 @@ export class Lab {
           runtime: this.#runtime(),
           transport: this.#transportOf(id, disk),
           machine: store,
+          beforeProposal: this.#options.keepsOldFormat ? undefined : baseFormatRaiser(store),
           onChange: (now) => leaders.update(now),
           onConfiguration: () => this.#nodes.get(id)?.service.members.update(),
           onSnapshot: () => {},
@@ -229,10 +229,11 @@ export class Lab {
     const limits = { ...serviceLimits(ELECTION_MS, settings), ...this.#options.limits };
     const clientUrlOf = (of: NodeId) => `http://${of}.test:4001`;
     const calls = this.#callsOf(id);
+    const capacity = () => this.#options.capacityOf?.(id) ?? NO_QUOTA;
     const service = new KvService({
-      capacity: () => this.#options.capacityOf?.(id) ?? NO_QUOTA,
-      supports: () => true,
-      formatOf: () => this.#format,
+      capacity,
+      sharedSettings: () => sharedSettingsFor(capacity().bytes),
+      formatOf: () => FORMAT,
       node,
       store,
       calls,
@@ -320,6 +321,11 @@ export class Lab {
       commitIndex: async (to: NodeId) => {
         if (this.#isCut(from, to)) throw new PeerCallError(to, "no way there", { sent: false });
         return this.get(to).node.status().committed;
+      },
+      report: async (to: NodeId) => {
+        if (this.#isCut(from, to) || !this.#nodes.has(to))
+          throw new PeerCallError(to, "no way there", { sent: false });
+        return { settings: this.get(to).service.memberSettings.own };
       },
       catchUp: (to: NodeId) =>
         ask(

@@ -1,6 +1,5 @@
 /** The queue keys of lock waiters: their leases, their positions, and which one holds the lock. */
 import { afterEach, expect, test } from "vitest";
-import { mayIncludeFirstRelease } from "../../src/core/kv/state.ts";
 import type { LockRequest } from "../../src/service/locks/layout.ts";
 import { openRequest, testLayer } from "../net/request/layer.ts";
 import { eventually } from "../support/until.ts";
@@ -40,16 +39,6 @@ test("a waiter's lease is short, and is renewed without new revisions", async ()
   await release();
   await waiting;
   expect(leaseOfB()).toMatchObject({ ttlMs: LONG_MS });
-});
-
-test("while a member may run version 0.1, a waiter's key is renewed by a put", async () => {
-  const { release } = await start({ format: 1 });
-  expect(mayIncludeFirstRelease(node.store)).toBe(true);
-  const waiting = acquire({ owner: "b", waitMs: LONG_MS });
-  await eventually(() => expect(keyOfB()?.version).toBeGreaterThan(1));
-  const token = keyOfB()?.createRevision;
-  await release();
-  expect(await waiting).toMatchObject({ token });
 });
 
 test("a waiter with keepsPlace keeps its queue position until it disconnects", async () => {
@@ -102,7 +91,7 @@ test("the first waiter is not the holder until it claims the lock", async () => 
 test("during an import, lock requests fail with the import error, not LOCK_HELD", async () => {
   const { release } = await start();
   const holding = { name, token: (await state()).holder?.token ?? 0 };
-  expect(await node.service.alarms.setImportLock(true, within())).toBe(true);
+  await node.service.alarms.setImportLock(true, within());
   const refused = { code: "IMPORT_IN_PROGRESS" };
   expect(await failure(acquire({ name: "free", owner: "b" }))).toMatchObject(refused);
   expect(await failure(acquire({ owner: "b", waitMs: LONG_MS }))).toMatchObject(refused);

@@ -33,12 +33,12 @@ function twoMembers() {
       },
     },
   });
-  const change = async (response: true | "silent" | "unknown path", deadline = 60_000) => {
+  const change = async (response: true | "silent" | "refused", deadline = 60_000) => {
     timers.clear();
     reply = Promise.withResolvers();
     const done = propagation.complete(deadline as Millis);
     if (response === true) reply.resolve(true);
-    if (response === "unknown path") reply.reject(new PeerCallError(n2, "404", { sent: false }));
+    if (response === "refused") reply.reject(new PeerCallError(n2, "refused", { sent: false }));
     await nextTurn();
     const [first] = [...timers].toSorted((a, b) => a.ms - b.ms);
     first?.run();
@@ -58,8 +58,8 @@ test("only the first auth change waits the full timeout for an unresponsive memb
   expect(await change("silent")).toBe(CATCH_UP_MS);
 });
 
-test("an auth change waits only briefly for a member that runs an older version", async () => {
-  expect(await twoMembers().change("unknown path")).toBe(SHORT_PROPAGATION_MS);
+test("an auth change waits only briefly for a member that refuses the call", async () => {
+  expect(await twoMembers().change("refused")).toBe(SHORT_PROPAGATION_MS);
 });
 
 test("the wait for other members ends before the request's deadline", async () => {

@@ -48,11 +48,6 @@ test("a full prefix quota blocks acquiring a lock, but not renewing one", async 
   });
 });
 
-test("quotas are refused while a member runs an earlier release", async () => {
-  const { service } = await start(["n1"], { format: 3 });
-  await expect(service.write(quota("t/"), within())).rejects.toMatchObject({ code: "NOT_READY" });
-});
-
 test("top sums the traffic of all members, and lists the unreachable ones", async () => {
   const leader = await start(["n1", "n2", "n3"]);
   for (const { service } of lab.nodes) await service.write(putOf("a/b/c", "v"), within());

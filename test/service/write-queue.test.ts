@@ -18,7 +18,7 @@ function setUp() {
   };
   const leaders = new LeaderWatch("n1");
   leaders.update({ term: 1, role: "follower", leader: "n2" });
-  const seen = { sent: [], refused: [], lateAt: [], delivered: 0, isPaced: true };
+  const seen = { sent: [], refused: [], lateAt: [], delivered: 0 };
   const queue = new WriteQueue({
     backlog: { deliveredIndex: () => seen.delivered },
     leaders,
@@ -26,7 +26,6 @@ function setUp() {
     guard: UNGUARDED,
     timeouts: timeoutsFor(1_000),
     windowBytesMin: WINDOW_BYTES,
-    isPaced: () => seen.isPaced,
     onLate: () => seen.lateAt.push(events.now),
   });
   const add = (name, bytes: number, timeoutMs = 60_000) => {
@@ -153,11 +152,4 @@ test("writes are reported as late when they fail in the queue, or wait a request
   queue.withdraw(patient);
   runFor(4_800);
   expect(seen.lateAt).toEqual([100, 1_000, 5_000, 5_500]);
-});
-
-test("no write waits for a leader that would not learn of it", () => {
-  const { seen, add } = setUp();
-  seen.isPaced = false;
-  for (const name of ["a", "b"]) add(name, WINDOW_BYTES);
-  expect(seen.sent).toEqual(["a", "b"]);
 });

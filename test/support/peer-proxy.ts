@@ -11,6 +11,9 @@ export interface Delay {
 /** Receives the request bytes of one connection. */
 export type Tap = (chunk: Buffer) => void;
 
+/** Changes a chunk on a connection that the node `from` has opened. */
+export type Rewrite = (chunk: Buffer, from: string, side: "request" | "response") => Buffer;
+
 interface Connection {
   from: string;
   readonly far: Socket;
@@ -34,6 +37,7 @@ export class PeerProxy {
   readonly #droppingResponses = new Set<string>();
   #delay: Delay | null = null;
   #newTap: () => Tap = () => () => {};
+  #rewrite: Rewrite = (chunk) => chunk;
 
   constructor(targetPort: number) {
     this.target = targetPort;
@@ -49,6 +53,10 @@ export class PeerProxy {
   /** Creates a tap for each new connection. Taps also see bytes that are dropped. */
   tapWith(newTap: () => Tap): void {
     this.#newTap = newTap;
+  }
+
+  rewriteWith(rewrite: Rewrite): void {
+    this.#rewrite = rewrite;
   }
 
   /** Drops all requests from this node, and all responses to it. */
@@ -119,9 +127,9 @@ export class PeerProxy {
     near.on("data", (chunk: Buffer) => {
       connection.from = senderOf(chunk) ?? connection.from;
       tap(chunk);
-      toFar(chunk);
+      toFar(this.#rewrite(chunk, connection.from, "request"));
     });
-    far.on("data", toNear);
+    far.on("data", (chunk: Buffer) => toNear(this.#rewrite(chunk, connection.from, "response")));
   }
 
   /** Returns a function that writes chunks to `to` in order, each after its delay. */

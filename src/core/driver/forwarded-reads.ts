@@ -15,7 +15,7 @@ import type { Index, NodeId, Term } from "../raft/types.ts";
 export interface ReadIndexRequest {
   /** Whether all reads of the request accept the leader's lease as proof. */
   readonly mayLease: boolean;
-  /** Absent if the sender counts toward no quorum, or if either node is older than 0.9.0. */
+  /** Absent if the sender counts toward no quorum. */
   readonly confirmation: ReadConfirmation | undefined;
 }
 

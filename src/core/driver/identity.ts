@@ -142,7 +142,7 @@ export function newStartNumber(segment: number, random: Random): number {
 
 /**
  * Whether the log at this start lacks the segment created by the `known` start, which means that
- * the data directory was rolled back. Older versions of Quorate send 0.
+ * the data directory was rolled back. A node without a log sends 0.
  */
 export function isOlderCopy(start: number, known: number): boolean {
   if (start === 0 || start === known) return false;

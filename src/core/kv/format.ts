@@ -1,8 +1,8 @@
 /**
  * Versions of the command format, which let members of different releases share a log.
  *
- * A cluster starts with format 1. The leader raises the format in the replicated state: at once in
- * a new cluster, and otherwise when all members support a later one. Until then, no node writes
+ * A cluster starts with format 1. The leader raises the format in the replicated state: at once to
+ * `BASE_FORMAT`, and beyond that when all members support a later one. Until then, no node writes
  * commands in the later format. The format also selects the rules by which commands are applied:
  * see rules.ts.
  *
@@ -20,6 +20,9 @@ import type { LeaseId } from "./mvcc/version.ts";
  * commands after a release.
  */
 export const FORMAT = 5;
+
+/** The format of the previous release, which every admitted member can read. */
+export const BASE_FORMAT = 5;
 
 /**
  * Command format 3, introduced in version 0.2.0, adds member profiles, `ClusterIds`, alarms,

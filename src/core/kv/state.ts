@@ -25,20 +25,13 @@ export interface ReplicatedState extends KeysAndLeases {
 /** The initial quota, until a leader sets one. */
 export const NO_QUOTA: Quota = { bytes: Number.MAX_SAFE_INTEGER, isDiskLow: false };
 
-/** Whether a member may still run the first release, which supports neither formats nor quotas. */
-export function mayIncludeFirstRelease({
-  format,
-  quota,
-}: Pick<ReplicatedState, "format" | "quota">): boolean {
-  return format === 1 && quota === NO_QUOTA;
-}
-
 /**
  * Selects the rules for the next command. The second release applies format 2's rules even before
  * it raises the format. A state with a quota or a bump was written by at least that release,
  * because the first release supports neither.
  */
 export function rulesOf(state: ReplicatedState): Rules {
-  const isFirst = mayIncludeFirstRelease(state) && state.keyspace.bumpRevision === 0;
+  const isFirst =
+    state.format === 1 && state.quota === NO_QUOTA && state.keyspace.bumpRevision === 0;
   return rulesOfFormat(isFirst ? 1 : Math.max(2, state.format));
 }

@@ -4,10 +4,6 @@
  *
  * A time continues only the log of its own term. Another leader's clock may be ahead of the one
  * that stamped those entries, and their leases would then end early.
- *
- * Older releases cannot read the time in heartbeats and votes, so each peer announces its support
- * when it connects. Until all members have done so, the leader logs the time every 500 ms while
- * leases exist.
  */
 import type { RaftLog } from "./log.ts";
 import type { ClusterTime, Term } from "./types.ts";

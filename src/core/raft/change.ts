@@ -16,10 +16,7 @@ import {
 import { NO_PROFILE } from "./profile.ts";
 import type { Configuration, Index, Member, NodeId, Profile } from "./types.ts";
 
-/**
- * A change to one member. All changes in a request are applied atomically. A change may carry a
- * profile only if every member supports profiles.
- */
+/** A change to one member. All changes in a request are applied atomically. */
 export type MemberChange =
   /** Adds a learner, or sets the incarnation of a member that was announced without one. */
   | (NewMember & { readonly type: "add"; readonly isJoining: boolean })

@@ -1,8 +1,7 @@
 /**
  * Measures whether the leader's links make writes time out.
  *
- * Writes are *late* if they fail in the queue of a node, or wait for a request timeout. Members
- * before 0.12.0 have no queue, so their writes wait in the log or on their way to the leader.
+ * Writes are *late* if they fail in the queue of a node, or wait for a request timeout.
  *
  * Slow disks also make writes late, so a link must be confirmed as *congested*. Either the
  * transport has a backlog for the follower, or the follower's writes are late although the leader

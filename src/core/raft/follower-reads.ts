@@ -12,8 +12,6 @@
  *   quarantined, or known to be rolled back.
  * - The sender's log is as long as it has acknowledged. If it is not, the round's heartbeat reveals
  *   a rollback.
- * - Both run 0.9.0 or later, and the request travels on a stream. The leader announces its support
- *   when it accepts that stream.
  *
  * The response also commits the follower's entries up to the read index. Entries that arrive later
  * are committed on arrival, so a read waits for neither a timer nor the follower's disk. A read

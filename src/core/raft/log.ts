@@ -2,7 +2,6 @@
 import { assert, must } from "../../lib/assert.ts";
 import type { Entry } from "./entry.ts";
 import { EntryList } from "./entry-list.ts";
-import { hasProfiles } from "./membership.ts";
 import type { SavedState } from "./options.ts";
 import {
   asIndex,
@@ -164,11 +163,7 @@ export class RaftLog {
       const entry = this.entryAt(index);
       bytes += entry.bytes.length;
       const full = bytes > limits.bytes || batch.length >= limits.entries;
-      // End the batch before an entry with profiles, because older versions would reject the whole
-      // batch. They need the preceding entries, one of which makes them exit with an upgrade
-      // message.
-      const isNewer = entry.kind === "config" && hasProfiles(entry.data);
-      if ((full || isNewer) && batch.length > 0) break;
+      if (full && batch.length > 0) break;
       batch.push(entry);
     }
     return batch;

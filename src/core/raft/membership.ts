@@ -93,11 +93,6 @@ export function isProfileOnlyChange(before: Configuration, next: Configuration):
   );
 }
 
-/** Whether the encoded configuration needs a version that knows profiles. */
-export function hasProfiles(bytes: Uint8Array): boolean {
-  return bytes[0] === FORMAT;
-}
-
 export function encodeConfiguration(config: Configuration): Uint8Array {
   const out = new ByteWriter();
   out.u8(config.members.some(({ profile }) => profile) ? FORMAT : FORMAT_WITHOUT_PROFILES);

@@ -18,7 +18,7 @@ export type Message = {
 
 export type MessageOf<T extends Message["type"]> = Extract<Message, { type: T }>;
 
-/** See announced-times.ts. Releases before 0.7.0 neither send nor get the time. */
+/** See announced-times.ts. */
 interface Timed {
   readonly time?: ClusterTime | undefined;
 }
@@ -87,19 +87,18 @@ export type MessageBody =
       readonly readSeq: number;
       /** Whether the follower's messages to the leader wait for the network (congestion.ts). */
       readonly isCongested?: boolean | undefined;
-      /** Releases before 0.12.0 neither send nor get it. */
       readonly promise?: LeasePromise | undefined;
     }
   /** The response of a recovering node to a heartbeat (recovering.ts). */
   | { readonly type: "recoveryRequest"; readonly incarnation: string }
   /**
    * Asks a follower to campaign at once (§3.10 of the thesis), or a leader to transfer leadership
-   * to the sender. Leaders before 0.7.0 ignore it. There is no response.
+   * to the sender. There is no response.
    */
   | { readonly type: "timeoutNow" }
   /**
-   * The leader has stepped down because its link is slow (slow-leader.ts). Releases before 0.11.0
-   * do not get it. There is no response.
+   * The leader has stepped down because its link is slow (slow-leader.ts).
+   * There is no response.
    */
   | ({ readonly type: "resigned" } & Series)
   /** The `leaderCommit` of AppendEntries alone. There is no response. */

@@ -35,10 +35,7 @@ export interface RaftOptions {
    * omitted, rounds never overlap.
    */
   readonly readOverlapMs?: number;
-  /**
-   * Whether to tell the leader that clients wait for any commit, so that it announces them at once.
-   * It must return false while the leader may run a release before 0.3.0, which rejects the flag.
-   */
+  /** Whether clients wait for any commit. If so, the leader announces each commit at once. */
   readonly hasWaiters?: () => boolean;
   /** Whether messages to the peer wait for the network, as opposed to its disk. */
   readonly isCongested?: (peer: NodeId) => boolean;
@@ -47,8 +44,6 @@ export interface RaftOptions {
    * for a confirmation, so that a later call has a more recent result.
    */
   readonly probeBacklog?: (peer: NodeId) => LinkBacklog;
-  /** Whether the peer has the capability `writeQueue`. If omitted, all peers have it. */
-  readonly hasWriteQueue?: (peer: NodeId) => boolean;
   /** The interval between `tick` inputs. A much longer gap means that the process was paused. */
   readonly tickMs: number;
   /** Limits of one append message. It always holds at least one entry, however large. */

@@ -30,10 +30,7 @@ export interface Series {
   readonly members: readonly NodeId[];
   /** How many series before this one have found no faster leader. */
   readonly failures: number;
-  /**
-   * The most that the fastest of these leaders can carry in the time of a trial. Release 0.11.0
-   * sends its backlog instead, or 0 if its downlink was slow.
-   */
+  /** The most that the fastest of these leaders can carry in the time of a trial. */
   readonly backlogBytes: number;
 }
 

@@ -62,11 +62,7 @@ export function resignFromSlowLink(core: Core, leader: Leader, stalledMs: number
   const series = seriesWithSelf(core, carried(congestion.largestBytes));
   // Entries are committed in batches, so all uncommitted ones may have almost arrived.
   const mostBytes = carried(core.log.bytesAfter(core.log.committed));
-  // Release 0.11.0 does not report what it has carried, and does not campaign once it has resigned.
-  const isKnown = series.members.every(
-    (id) => id === core.id || core.options.hasWriteQueue?.(id) !== false,
-  );
-  const isMuchSlower = isKnown && series.backlogBytes > MUCH_FASTER_RATIO * mostBytes;
+  const isMuchSlower = series.backlogBytes > MUCH_FASTER_RATIO * mostBytes;
   const fastest = isMuchSlower ? series.members.at(-1) : undefined;
   const target = successorOutside(core, leader, series.members) ?? fastest;
   const hasStarted = target !== undefined && startHandover(core, leader, { target, series });

@@ -8,7 +8,7 @@
  * - A marker says that its process has locked the directory with `flock`. It is an empty directory,
  *   which any tool can copy, and which no release mistakes for data.
  * - A Unix socket, which accepts connections while its process lives, is for systems without
- *   `flock`. Releases before 0.5.0 always have one.
+ *   `flock`.
  */
 import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";

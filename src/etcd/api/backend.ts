@@ -141,7 +141,7 @@ export class Backend {
     });
   }
 
-  /** `reportedUrl` comes from the member's own messages. Older versions publish no profile. */
+  /** `reportedUrl` comes from the member's own messages. A new member has no profile yet. */
   #attributesOf({ id, profile }: Member, reportedUrl: string | null) {
     const known = (id === this.name && this.settings.profile) || profile;
     if (known?.clientUrls.length) return { name: known.name, clientURLs: [...known.clientUrls] };

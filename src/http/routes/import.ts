@@ -109,7 +109,7 @@ export const importRoutes = [
     summary: "Refuse other writes during an import",
     description:
       `The lock ends ${FIXED_RULES.importLockMs / 1_000} seconds after its last renewal. ` +
-      "It cannot be taken until all members run 0.3.0 or later. For root only.",
+      "For root only.",
     headers: COMMON_REQUEST_HEADERS,
     body: component("ImportLockRequest", "The wanted state of the lock.", {
       locked: z.boolean().describe("true takes or renews the lock, and false releases it"),
@@ -120,7 +120,8 @@ export const importRoutes = [
     errors: [...READ_ERRORS, ...WRITE_ERRORS, "INVALID_VALUE"],
     example: { url: "/v1/admin/import/lock", body: { locked: false } },
     async handle({ service, call, body }) {
-      return jsonResponse({ locked: await service.alarms.setImportLock(body.locked, call) });
+      await service.alarms.setImportLock(body.locked, call);
+      return jsonResponse({ locked: body.locked });
     },
   }),
   route({

@@ -16,7 +16,7 @@ const ms = z.number().nonnegative().nullable();
 
 /** Measured over the last few seconds. */
 const rates = { writes_per_s: rate, reads_per_s: rate, events_per_s: rate, p99_ms: ms };
-/** Rates are null if the member did not respond, or its version does not report them. */
+/** Rates are null if the member did not respond. */
 const unknownRates = {
   writes_per_s: rate.nullable(),
   reads_per_s: rate.nullable(),

@@ -132,8 +132,6 @@ export async function askForOrigins(
     const reply = await transport.calls.origin(peer, cluster, timeoutMs).catch(asCallError);
     if (!(reply instanceof PeerCallError)) replies.set(peer, reply);
     else if (reply.refusal !== null) replies.set(peer, { type: "foreign" });
-    // An older version cannot tell, so the first-start check decides.
-    else if (reply.isUnknownPath) replies.set(peer, { type: "member", cluster, isCallerNew: true });
   };
   await Promise.all(peers.map(ask));
   return replies;

@@ -127,11 +127,7 @@ async function requestJoin(
 ): Promise<JoinReply> {
   const { silenceMs } = timeoutsFor(config.electionMs);
   const reply = await transport.calls.join(id, profileOf(config), silenceMs).catch(asCallError);
-  if (!(reply instanceof PeerCallError)) return reply;
-  const why = reply.isUnknownPath
-    ? "that is not a Quorate peer port, or the node has an older version"
-    : reply.message;
-  return { type: "later", why };
+  return reply instanceof PeerCallError ? { type: "later", why: reply.message } : reply;
 }
 
 /**

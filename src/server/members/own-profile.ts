@@ -1,7 +1,5 @@
 /** Publishes the name and the URLs of this node in the configuration of the cluster. */
 import { profileOf } from "../bootstrap/local-identity.ts";
-import { FORMAT_3 } from "../../core/kv/format.ts";
-import type { KvStore } from "../../core/kv/store.ts";
 import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import { isChangeApplied } from "../../core/raft/change.ts";
 import { isJoint, memberOf } from "../../core/raft/membership.ts";
@@ -17,18 +15,17 @@ const CHECK_INTERVAL_MS = 1_000;
 interface Publisher {
   readonly self: Pick<LocalIdentity, "id" | "epoch">;
   readonly service: Pick<KvService, "members" | "whenCaughtUp" | "timeouts">;
-  readonly store: Pick<KvStore, "format">;
 }
 
 export function publishProfile(
-  { self, service, store }: Publisher,
+  { self, service }: Publisher,
   { config, jobs }: { readonly config: Config; readonly jobs: Jobs },
 ): void {
   const change = { type: "describe", id: self.id, profile: profileOf(config) } as const;
   const isDue = () => {
     const { configuration } = service.members.current();
     // A single-member cluster has no peers that need the profile.
-    if (store.format < FORMAT_3 || configuration.members.length === 1) return false;
+    if (configuration.members.length === 1) return false;
     const member = memberOf(configuration, self.id);
     // Publish the profile after the peer URL, so that a new client URL implies a completed move.
     const isInPlace = config.keepsRecordedPeerUrl || member?.peerUrl === config.peerUrl;

@@ -36,6 +36,6 @@ async function peerCanVote(
   const reply = await sendHello(transport, peer);
   if (reply === null || reply.fresh) return false;
   const report = await transport.calls.report(peer, null, timeoutMs).catch(asCallError);
-  // Version 0.1.0 does not implement the report call.
+  // The peer has just responded, so one failed call does not count against it.
   return report instanceof PeerCallError || report.counts;
 }

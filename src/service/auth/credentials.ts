@@ -3,7 +3,6 @@ import { textToByteString } from "../../lib/buffer.nodejs.ts";
 import type { AuthChange } from "../../core/kv/auth/change.ts";
 import { lacksBcrypt } from "../../core/kv/auth/password-hash.ts";
 import { type AuthInfo, USER_BYTES_MAX } from "../../core/kv/auth/users.ts";
-import { FORMAT_3 } from "../../core/kv/format.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
@@ -163,7 +162,7 @@ export class Authenticator {
   /** Adds a bcrypt hash to a password from an earlier release. Snapshots for etcd need it. */
   async #addBcrypt(author: AuthInfo, password: string, passwordHash: string): Promise<void> {
     const { user } = author;
-    if (this.#deps.store.format < FORMAT_3 || this.#rehashing.has(user)) return;
+    if (this.#rehashing.has(user)) return;
     this.#rehashing.add(user);
     try {
       const bcrypt = await hashForEtcd(password);

@@ -14,18 +14,12 @@ export interface ImportedUsers {
 
 /** Resolves to whether anything was changed. Rejects with a ServiceError. */
 export async function importUsers(
-  service: Pick<KvService, "users" | "write">,
+  service: Pick<KvService, "users">,
   { role, user, replaces }: ImportedUsers,
   call: Call,
 ): Promise<boolean> {
   if (role?.name === "" || user?.name === "")
     throw new ServiceError("INVALID_PARAM", "a name is empty");
-  // Earlier releases cannot verify bcrypt hashes. This empty write fails if any member runs one of
-  // them.
-  await service.write(
-    { type: "import", leases: [], revisions: [] },
-    { ...call, idempotencyKey: null },
-  );
   const { users: admin } = service;
   const known = await admin.find({ user: user?.name ?? "", role: role?.name ?? "" }, call);
   let hasChanged = false;

@@ -23,8 +23,8 @@ export interface PropagationDeps {
 }
 
 /**
- * The wait for a member that was unreachable last time, or that fails the call, as older versions
- * do. It exceeds the leader's delay in sending a commit index.
+ * The wait for a member that was unreachable last time, or that fails the call. It exceeds the
+ * leader's delay in sending a commit index.
  */
 export const SHORT_PROPAGATION_MS = 100;
 

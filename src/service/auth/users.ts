@@ -3,7 +3,6 @@ import { byteStringToText, textToByteString } from "../../lib/buffer.nodejs.ts";
 import type { AuthChange } from "../../core/kv/auth/change.ts";
 import type { Token } from "../../core/kv/auth/tokens.ts";
 import type { AccessRequirement, Permission, Role, User } from "../../core/kv/auth/users.ts";
-import { FORMAT_5 } from "../../core/kv/format.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import { type Call, userOf, withNewDeadline } from "../../net/request/call.ts";
 import { ServiceError } from "../../net/request/errors.ts";
@@ -67,13 +66,9 @@ export class UserAdmin {
     if (change.type !== "addToken") await propagation.complete(call.deadline);
   }
 
-  /** Grants by etcd's rule. Until all members support that, the grant replaces an equal range. */
+  /** Grants by etcd's rule. */
   async grantLikeEtcd(role: string, permission: Permission, call: Call): Promise<void> {
-    const { readBarrier, store } = this.#deps;
-    // This node may not have applied the entry that raised the format yet.
-    if (store.format < FORMAT_5) await readBarrier.waitForReadIndex(call.deadline);
-    const type = store.format < FORMAT_5 ? "grantPermission" : "etcdGrant";
-    await this.change({ type, role: textToByteString(role), permission }, call);
+    await this.change({ type: "etcdGrant", role: textToByteString(role), permission }, call);
   }
 
   /** Enables authentication. `password`, if given, becomes root's password. */

@@ -107,7 +107,7 @@ export class ConsistencyCheck {
     return respond;
   }
 
-  /** A response without digests. Leaders up to version 0.6 read a null capacity as quarantine. */
+  /** A response without digests. The leader reads a null capacity as quarantine. */
   decline(): DigestResponse {
     const capacity = this.#isCorrupt ? null : this.capacity;
     return { chain: null, page: null, next: null, capacity };

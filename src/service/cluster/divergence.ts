@@ -19,7 +19,6 @@ import type {
   MajorityDigests,
 } from "../../net/peer/wire/call-schemas.ts";
 import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
-import { QUARANTINED } from "../../net/peer/wire/report-codec.ts";
 import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import { type ConsistencyCheck, digestsDiffer } from "./consistency-check.ts";
@@ -29,7 +28,7 @@ import type { MemberCapacity } from "./quota-manager.ts";
 export interface DivergenceDeps {
   readonly node: Pick<RaftNode<unknown>, "status">;
   readonly store: Pick<KvStore, "commands" | "revision">;
-  readonly calls: Pick<PeerCalls, "digest" | "report">;
+  readonly calls: Pick<PeerCalls, "digest">;
   readonly leaders: LeaderWatch;
   readonly consistencyCheck: ConsistencyCheck;
   /** Called in each round, with each member's capacity. */
@@ -183,11 +182,7 @@ async function requestDigests(
 ): Promise<MemberDigests> {
   const reply = await calls.digest(id, request, timeouts.peerMs).catch(asCallError);
   if (reply instanceof PeerCallError) return { id, chain: null, page: null, capacity: null };
-  if (reply.capacity !== null) return { id, ...reply };
-  // Up to version 0.6, a member also omits its capacity while it knows no leader.
-  const report = await calls.report(id, null, timeouts.peerMs).catch(asCallError);
-  const isQuarantined = !(report instanceof PeerCallError) && report.trouble === QUARANTINED;
-  return { id, ...reply, isQuarantined };
+  return { id, ...reply, isQuarantined: reply.capacity === null };
 }
 
 /** The digest that a majority of voters reported, or null if there is none. */

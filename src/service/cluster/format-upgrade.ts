@@ -4,64 +4,58 @@
  */
 import type { RaftNode } from "../../core/driver/node.ts";
 import { encodeCommand } from "../../core/kv/commands/command.ts";
-import { type ClusterIds, FORMAT, FORMAT_3, FORMAT_4 } from "../../core/kv/format.ts";
+import { BASE_FORMAT, type ClusterIds, FORMAT, formatOf } from "../../core/kv/format.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import { membersOf } from "../../core/raft/membership.ts";
 import type { NodeId } from "../../core/raft/types.ts";
+import type { RaftView } from "../../core/raft/view.ts";
+import type { Millis } from "../../lib/clock.ts";
 import type { MemberCapacity } from "./quota-manager.ts";
-import { timeCommand } from "./wall-clock.ts";
 
 export interface FormatUpgradeDeps {
   readonly node: Pick<RaftNode<unknown>, "submit" | "currentMembers">;
-  readonly store: Pick<KvStore, "format" | "commands">;
+  readonly store: Pick<KvStore, "format">;
   /** The newest format that a member reported it can read; null if it has never responded. */
   readonly formatOf: (id: NodeId) => number | null;
-  /** The ids to store with the first command, if this node leads a new cluster. */
-  readonly clusterIds?: ClusterIds;
-  /** Returns the wall-clock time in Unix milliseconds. */
-  readonly wallClock?: () => number;
 }
 
-export class FormatUpgrade {
-  readonly #deps: FormatUpgradeDeps;
+/**
+ * Returns the function that a node calls before each proposal. It makes the raise to `BASE_FORMAT`
+ * the first command of a leader, so that no other code has to support an older format. The first
+ * command of a new cluster also stores `clusterIds`.
+ */
+export function baseFormatRaiser(
+  store: Pick<KvStore, "format" | "commands">,
+  clusterIds?: ClusterIds,
+): (raft: RaftView<"propose">, now: Millis) => void {
+  let raisedInTerm = -1;
+  return (raft, now) => {
+    const { role, term, log } = raft.core;
+    if (store.format >= BASE_FORMAT || role.kind !== "leader" || raisedInTerm === term) return;
+    // A leader that has just restarted may not have applied the raise in its log yet.
+    if (!log.hasUnappliedCommand((command) => formatOf(command) >= BASE_FORMAT)) {
+      // An older cluster keeps its id, which clients may have seen already.
+      const isNew = store.commands === 0 && !log.hasUnappliedCommand(() => true);
+      const ids = isNew && clusterIds !== undefined && { clusterIds };
+      const command = encodeCommand({ type: "format", format: BASE_FORMAT, ...ids });
+      // The proposal that follows may be urgent, and must not enter the log without this one.
+      if (typeof raft.propose([command], now, true) === "string") return;
+    }
+    raisedInTerm = term;
+  };
+}
 
-  constructor(deps: FormatUpgradeDeps) {
-    this.#deps = deps;
-  }
-
-  /**
-   * Called by the first leader of a new or restored cluster. Raises the format immediately, because
-   * clients may need it. Members are assumed to run this version unless known to be older.
-   * Returns the format that applies to the next command in the log.
-   */
-  begin(): number {
-    const { store, formatOf, clusterIds } = this.#deps;
-    // Keep the id of a restored cluster, which clients may have seen already.
-    const newIds = store.commands > 0 ? undefined : clusterIds;
-    return this.#raiseFormat((id) => formatOf(id) ?? FORMAT, newIds);
-  }
-
-  /** Called by the leader in each round of the divergence check, with all members' responses. */
-  update(responses: readonly MemberCapacity[]): void {
-    // Require a response from every member in this round. An unreachable member may return with an
-    // older version, and a new member has not been asked yet.
-    const hasResponded = (id: NodeId) =>
-      responses.some((each) => each.id === id && each.capacity !== null);
-    this.#raiseFormat((id) => (hasResponded(id) ? (this.#deps.formatOf(id) ?? 1) : 1));
-  }
-
-  #raiseFormat(formatOf: (id: NodeId) => number, clusterIds?: ClusterIds): number {
-    const { node, store, wallClock } = this.#deps;
-    if (store.format >= FORMAT) return store.format;
-    const formats = membersOf(node.currentMembers().configuration).map(formatOf);
-    const format = Math.min(FORMAT, ...formats);
-    const hasIds = clusterIds !== undefined && format >= FORMAT_3;
-    if (format <= store.format) return store.format;
-    const command = encodeCommand({ type: "format", format, ...(hasIds && { clusterIds }) });
-    // Logs the wall clock together with the format, so that the current revision gets a time too.
-    const beginsTimes = store.format < FORMAT_4 && format >= FORMAT_4;
-    const time = wallClock !== undefined && beginsTimes ? [timeCommand(wallClock())] : [];
-    node.submit([command, ...time], () => {});
-    return format;
-  }
+/** Called by the leader in each round of the divergence check, with all members' responses. */
+export function raiseFormat(deps: FormatUpgradeDeps, responses: readonly MemberCapacity[]): void {
+  const { node, store } = deps;
+  if (store.format >= FORMAT) return;
+  // Require a response from every member in this round. An unreachable member may return with the
+  // previous release, and a new member has not been asked yet.
+  const hasResponded = (id: NodeId): boolean =>
+    responses.some((each) => each.id === id && each.capacity !== null);
+  const formats = membersOf(node.currentMembers().configuration).map(
+    (id) => (hasResponded(id) ? deps.formatOf(id) : null) ?? BASE_FORMAT,
+  );
+  const format = Math.min(FORMAT, ...formats);
+  if (format > store.format) node.submit([encodeCommand({ type: "format", format })], () => {});
 }

@@ -6,8 +6,6 @@
  * Only then does the caller learn the members. Before that, a caller that knows the cluster's
  * `--initial-cluster` and token can learn its founding id.
  */
-import { FORMAT_3 } from "../../core/kv/format.ts";
-import type { KvStore } from "../../core/kv/store.ts";
 import { isUnstartedMember, peerUrlsOf } from "../../core/raft/change.ts";
 import { memberOf } from "../../core/raft/membership.ts";
 import type { Member, NodeId, Profile } from "../../core/raft/types.ts";
@@ -22,7 +20,6 @@ import type { Timeouts } from "../../lib/timeouts.ts";
 export interface JoinHandlerDeps {
   readonly self: Pick<Identity, "id" | "cluster">;
   readonly members: Pick<Members, "current" | "change">;
-  readonly store: Pick<KvStore, "format">;
   /** Resolves to whether this node has applied, in time, everything that is committed now. */
   catchUp(): Promise<boolean>;
   /**
@@ -71,14 +68,13 @@ export class JoinHandler {
    * its membership, and the new node must recover.
    */
   async #admit(member: Member, sender: Sender, profile: Profile): Promise<JoinReply> {
-    const { self, members, store } = this.#deps;
+    const { self, members } = this.#deps;
     const { from, incarnation, peerUrl } = sender;
     if (!(await this.#deps.vouch(member.id, { id: member.id, incarnation }))) {
       return later(`it cannot reach this node at ${member.peerUrl}`);
     }
     const before = members.current().configuration;
     if (isUnstartedMember(before, member)) {
-      if (store.format < FORMAT_3) return later("not all members are upgraded yet");
       const isTaken = from !== member.id && memberOf(before, from) !== undefined;
       const id = isTaken ? distinctNodeId(from, member.profile?.memberId ?? "") : from;
       const claim = { type: "claim", id, peerUrl: member.peerUrl, incarnation, profile } as const;

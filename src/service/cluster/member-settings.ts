@@ -11,7 +11,7 @@ import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
-import { QUOTA_NEARLY_FULL, type SharedSettings } from "../../net/peer/wire/report-codec.ts";
+import type { SharedSettings } from "../../net/peer/wire/report-codec.ts";
 import { ServiceError } from "../../net/request/errors.ts";
 import { isMuchSmaller } from "./quota-lowering.ts";
 import type { MemberCapacity } from "./quota-manager.ts";
@@ -33,16 +33,9 @@ export interface MemberSettingsDeps {
   readonly leaders: { readonly self: NodeId };
   readonly clock: Clock;
   readonly timeouts: Pick<Timeouts, "peerMs">;
-  /** This node's settings. If omitted, it fetches none from the other members. */
-  readonly sharedSettings?: () => SharedSettings;
+  /** This node's settings. */
+  readonly sharedSettings: () => SharedSettings;
   readonly warn?: (line: string) => void;
-}
-
-interface Known {
-  /** Null for a release that reports no settings. */
-  readonly settings: SharedSettings | null;
-  /** Whether the member has reported that its capacity limits the cluster. */
-  readonly isLimit: boolean;
 }
 
 interface Fetch {
@@ -62,8 +55,8 @@ const UNLIMITED: SizeLimits = {
 export class MemberSettings {
   readonly #deps: MemberSettingsDeps;
   /** The last report of each other member. It stays while the member does not respond. */
-  readonly #known = new Map<NodeId, Known>();
-  /** The last capacity that each member sent to this node as the leader. All releases send it. */
+  readonly #known = new Map<NodeId, SharedSettings>();
+  /** The last capacity that each member sent to this node as the leader. */
   #capacities = new Map<NodeId, number>();
   #lastFetch: Fetch | null = null;
   /** The latest poll of this node as the leader. */
@@ -75,27 +68,25 @@ export class MemberSettings {
     this.#deps = deps;
   }
 
-  get own(): SharedSettings | undefined {
-    return this.#deps.sharedSettings?.();
+  get own(): SharedSettings {
+    return this.#deps.sharedSettings();
   }
 
-  /** Null if the member's release reports no settings, and undefined if it has not responded. */
-  of(id: NodeId): SharedSettings | null | undefined {
-    return id === this.#deps.leaders.self ? this.own : this.#known.get(id)?.settings;
+  /** Undefined if the member has not responded. */
+  of(id: NodeId): SharedSettings | undefined {
+    return id === this.#deps.leaders.self ? this.own : this.#known.get(id);
   }
 
   /** Called by the leader in each round. Warns once in a term of each difference in retention. */
   onRound(term: Term, responses: readonly MemberCapacity[]): void {
     const { clock, store, warn } = this.#deps;
-    if (this.own === undefined) return;
     this.#capacities = new Map(
       responses.map(({ id, capacity }) => [id, capacity?.bytes ?? this.#capacities.get(id) ?? 0]),
     );
     const now = clock.now();
-    const isChanged = responses.some(({ id, capacity }) => {
-      const settings = this.of(id);
-      return capacity !== null && settings !== null && settings?.quota.bytes !== capacity.bytes;
-    });
+    const isChanged = responses.some(
+      ({ id, capacity }) => capacity !== null && this.of(id)?.quota.bytes !== capacity.bytes,
+    );
     const intervalMs = isChanged ? FETCH_INTERVAL_MS : POLL_INTERVAL_MS;
     if (this.#poll?.term === term && now - this.#poll.at < intervalMs) return;
     this.#poll = { term, at: now };
@@ -110,7 +101,7 @@ export class MemberSettings {
 
   /** The largest limits of any member. They are infinite until the leader of `term` has asked. */
   largestLimits(term: Term): SizeLimits {
-    if (this.own !== undefined && this.#polled?.term !== term) return UNLIMITED;
+    if (this.#polled?.term !== term) return UNLIMITED;
     const all = [...this.#all().values()];
     return {
       historyBytes: Math.max(0, ...all.map(({ historyBytesMax }) => historyBytesMax)),
@@ -124,8 +115,7 @@ export class MemberSettings {
    */
   async explainNoSpace(deadline: Millis): Promise<ServiceError | null> {
     const { clock, store, timeouts } = this.#deps;
-    const { own } = this;
-    if (own === undefined || !mayGrow(store)) return null;
+    if (!mayGrow(store)) return null;
     const { at, done } = this.#fetch();
     // A member that does not respond must not delay each refusal by a whole timeout.
     const until = Math.min(deadline, at + timeouts.peerMs / 2);
@@ -138,14 +128,8 @@ export class MemberSettings {
     const small = all.filter(
       ({ quota }) => quota.bytes <= store.quota.bytes && isMuchSmaller(quota.bytes, largestBytes),
     );
-    // An older member does not report the size of its quota, which is at most the cluster's.
-    const older = [...this.#known]
-      .filter(([, { settings, isLimit }]) => settings === null && isLimit)
-      .filter(() => isMuchSmaller(store.quota.bytes, largestBytes))
-      .map(([id]) => ({ id, quota: null }));
-    const limiting = [...small, ...older];
-    if (limiting.length === 0) return null;
-    const text = `the cluster has no space for this write: ${smallQuotaMessage(limiting)}`;
+    if (small.length === 0) return null;
+    const text = `the cluster has no space for this write: ${smallQuotaMessage(small)}`;
     return new ServiceError("NO_SPACE", text);
   }
 
@@ -176,10 +160,7 @@ export class MemberSettings {
     for (const id of this.#known.keys()) if (!others.includes(id)) this.#known.delete(id);
     const fetchReport = async (id: NodeId): Promise<void> => {
       const reply = await calls.report(id, null, timeouts.peerMs).catch(asCallError);
-      if (reply instanceof PeerCallError && !reply.isUnknownPath) return;
-      const report = reply instanceof PeerCallError ? null : reply;
-      const isLimit = report?.trouble === QUOTA_NEARLY_FULL;
-      this.#known.set(id, { settings: report?.settings ?? null, isLimit });
+      if (!(reply instanceof PeerCallError)) this.#known.set(id, reply.settings);
     };
     await Promise.all(others.map(fetchReport));
   }

@@ -1,5 +1,4 @@
 /** Lists and changes the cluster's members. Works on any node. */
-import { FORMAT_3 } from "../../core/kv/format.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import type { EntryStatus, RaftNode } from "../../core/driver/node.ts";
 import type { CurrentConfiguration } from "../../core/driver/node-deps.ts";
@@ -124,7 +123,7 @@ export class Members {
     const reply = await this.#deps.calls
       .catchUp(id, null, this.#deps.timeouts.peerMs)
       .catch(asCallError);
-    return reply instanceof PeerCallError ? reply.isUnknownPath : reply;
+    return reply === true;
   }
 
   #areChangesApplied(changes: MemberChanges): boolean {
@@ -142,9 +141,7 @@ export class Members {
     return this.#runAsOperator(call, what, () => this.#change(changes, call));
   }
 
-  async #change(wanted: MemberChanges, { deadline }: MemberCall): Promise<boolean> {
-    const hasProfiles = this.#deps.store.format >= FORMAT_3;
-    const changes = hasProfiles ? wanted : wanted.map(({ profile: _profile, ...rest }) => rest);
+  async #change(changes: MemberChanges, { deadline }: MemberCall): Promise<boolean> {
     const wasDone = this.#areChangesApplied(changes);
     let outcome: ChangeOutcome = "lost";
     while (outcome === "lost") {

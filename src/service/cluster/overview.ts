@@ -31,7 +31,7 @@ export interface MemberOverview {
   /** The duration of the report call; null for this node, or if the call failed. */
   readonly roundTripMs: number | null;
   readonly clientUrl: string | null;
-  /** Null if the member is unreachable, or runs a version without reports. */
+  /** Null if the member is unreachable. */
   readonly report: NodeReport | null;
 }
 
@@ -122,19 +122,12 @@ export class OverviewCollector {
     // Half the usual timeout, so that an unreachable member does not delay a one-second refresh.
     const timeoutMs = Math.ceil(this.#deps.timeouts.peerMs / 2);
     const reply = await calls.report(name, null, timeoutMs).catch(asCallError);
-    const hasFailed = reply instanceof PeerCallError;
-    // A member that is too old to support this call still counts as reachable.
-    if (hasFailed && !reply.isUnknownPath) {
+    if (reply instanceof PeerCallError) {
       return { name, isReachable: false, roundTripMs: null, report: null };
     }
     const now = clock.now();
     this.#respondedAt.set(name, now);
-    return {
-      name,
-      isReachable: true,
-      roundTripMs: now - startedAt,
-      report: hasFailed ? null : reply,
-    };
+    return { name, isReachable: true, roundTripMs: now - startedAt, report: reply };
   }
 
   #silentMs(name: NodeId): number | null {

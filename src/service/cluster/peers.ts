@@ -211,7 +211,7 @@ export class Peers {
 
 /**
  * Identifies the sender's process by its start number, because the incarnation can change while it
- * runs. Old versions send a start number of 0, so the incarnation is used for them.
+ * runs. A node without a log sends a start number of 0, so its incarnation is used.
  */
 function processIdOf({ incarnation, start }: Process): string {
   return start === 0 ? incarnation : `start ${start}`;

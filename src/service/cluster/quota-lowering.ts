@@ -3,7 +3,7 @@
  *
  * `apply` trims the history to the quota. If the data and the history do not fit into the smallest
  * capacity, the leader therefore *holds* the quota at their size, and lets the history count
- * against it. Every release then refuses growth, and trims only as a last resort. A held quota
+ * against it. Every member then refuses growth, and trims only as a last resort. A held quota
  * never rises with the usage, so that the last resort still bounds the memory.
  *
  * A quota that the cluster has already had with that member is no new setting. Going back to it,
@@ -51,8 +51,7 @@ export function nextQuota(store: LoweredStore, lowering: Lowering): QuotaStep {
   }
   const sizeUnder = (tried: Quota): number =>
     store.effectOf({ ...tried, keepsHistory: true }).usedBytes + pendingBytes;
-  // Members that support only format 1 cannot decode `keepsHistory`.
-  const mayHold = isMuchSmaller(wanted.bytes, largestBytes) && store.format > 1;
+  const mayHold = isMuchSmaller(wanted.bytes, largestBytes);
   if (!trims(wanted) && (!mayHold || sizeUnder(wanted) <= wanted.bytes)) return reached;
 
   const agreed: Quota = {

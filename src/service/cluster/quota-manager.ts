@@ -10,8 +10,8 @@
  *   reach one. Each node tries this at most once a minute.
  */
 import { encodeCommand, type PlainCommand, type Quota } from "../../core/kv/commands/command.ts";
-import { FORMAT_3, FORMAT_4 } from "../../core/kv/format.ts";
-import { mayIncludeFirstRelease, NO_QUOTA } from "../../core/kv/state.ts";
+import { BASE_FORMAT } from "../../core/kv/format.ts";
+import { NO_QUOTA } from "../../core/kv/state.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import type { RaftNode } from "../../core/driver/node.ts";
 import { isQuorum } from "../../core/raft/quorum.ts";
@@ -24,7 +24,7 @@ import { smallQuotaMessage } from "./settings-messages.ts";
 
 export interface QuotaManagerDeps {
   readonly node: Pick<RaftNode<unknown>, "submit" | "status" | "transfer">;
-  readonly store: LoweredStore & Pick<KvStore, "usedBytes" | "commands">;
+  readonly store: LoweredStore & Pick<KvStore, "usedBytes" | "commands" | "format">;
   readonly clock: Clock;
   /** Whether only clients may compact the history. The leader's setting applies. */
   readonly keepsHistory: boolean;
@@ -33,7 +33,7 @@ export interface QuotaManagerDeps {
   /** Whether that quota was set through etcd's flag. */
   readonly countsLikeEtcd?: boolean;
   /** See `MemberSettings.of`. */
-  readonly memberSettings: { of(id: NodeId): SharedSettings | null | undefined };
+  readonly memberSettings: { of(id: NodeId): SharedSettings | undefined };
   readonly warn?: (line: string) => void;
   readonly timeouts: Pick<Timeouts, "absenceMs" | "silenceMs" | "requestMs">;
 }
@@ -68,21 +68,20 @@ export class QuotaManager {
   }
 
   /**
-   * Called by the first leader of a cluster, after it has proposed `format`. The leader's own
-   * capacity is the quota until the first round. Otherwise the earliest writes would have no limit,
-   * and `#coverExistingData` would take them for the data of an upgraded cluster.
+   * Called by the first leader of a cluster. The leader's own capacity is the quota until the first
+   * round. Otherwise the earliest writes would have no limit, and `#coverExistingData` would take
+   * them for the data of an upgraded cluster.
    */
-  begin({ bytes }: Quota, format: number): void {
+  begin({ bytes }: Quota): void {
     const { store, keepsHistory, countsLikeEtcd = false } = this.#deps;
     // A restored cluster may hold more data and history than this capacity allows.
     if (store.commands > 0) return;
-    if (mayIncludeFirstRelease({ format, quota: store.quota })) return;
     const quota: Quota = {
       bytes,
       // Only a round shows whether a quorum has enough disk space.
       isDiskLow: false,
       ...(keepsHistory && { keepsHistory }),
-      ...(countsLikeEtcd && format >= FORMAT_4 && { countsLikeEtcd }),
+      ...(countsLikeEtcd && { countsLikeEtcd }),
     };
     if (!isSameQuota(quota, store.quota)) this.#submit({ type: "quota", ...quota });
   }
@@ -113,8 +112,8 @@ export class QuotaManager {
       now - this.#termStartedAt >= this.#deps.timeouts.absenceMs;
     // The list can be empty, because a corrupt node reports no capacity, not even its own.
     if (capacities.length === 0) return;
-    // Version 0.1 would exit on a quota command.
-    if (mayIncludeFirstRelease(store)) return;
+    // The size of an upgraded cluster's data is known only after its log has been applied.
+    if (store.format < BASE_FORMAT) return;
     const { quota } = store;
     const limits: readonly Quota[] = isComplete ? capacities : [...capacities, quota];
     const smallest = smallestCapacity(limits);
@@ -122,10 +121,9 @@ export class QuotaManager {
     const isDiskLow = smallest.isDiskLow && !this.#bypassLowDisks(now);
     // An earlier leader may hold the quota for a member that has not responded yet.
     const mayBeHeld = !isComplete && quota.keepsHistory === true;
-    // Members that support only format 1 cannot decode this flag.
-    const keepsHistory = (this.#deps.keepsHistory && store.format > 1) || mayBeHeld;
+    const keepsHistory = this.#deps.keepsHistory || mayBeHeld;
     const limiting = capacities.filter(({ bytes }) => bytes === smallest.bytes);
-    const countsLikeEtcd = this.#countsLikeEtcd(limiting) && store.format >= FORMAT_4;
+    const countsLikeEtcd = this.#countsLikeEtcd(limiting);
     const wanted: Quota = {
       ...this.#coverExistingData({ ...smallest, isDiskLow }),
       ...(keepsHistory && { keepsHistory }),
@@ -168,9 +166,8 @@ export class QuotaManager {
   #warnOfHeldQuota(limiting: readonly KnownCapacity[]): void {
     const { memberSettings, warn } = this.#deps;
     const small = limiting.flatMap(({ id, bytes }) => {
-      const settings = memberSettings.of(id);
-      const isReported = settings === null || settings?.quota.bytes === bytes;
-      return isReported ? [{ id, quota: settings?.quota ?? null }] : [];
+      const quota = memberSettings.of(id)?.quota;
+      return quota?.bytes === bytes ? [{ id, quota }] : [];
     });
     if (small.length === 0) return;
     const cause = smallQuotaMessage(small);
@@ -214,9 +211,9 @@ export class QuotaManager {
    */
   #coverExistingData(capacity: Quota): Quota {
     const { store, isQuotaSet } = this.#deps;
-    const { quota, usedBytes, format } = store;
+    const { quota, usedBytes } = store;
     const mayInherit = quota.isInherited ?? quota.bytes === NO_QUOTA.bytes;
-    if (!mayInherit || isQuotaSet || format < FORMAT_3) return capacity;
+    if (!mayInherit || isQuotaSet) return capacity;
     const needed = Math.ceil(usedBytes * FIRST_QUOTA_FACTOR);
     const bytes = quota.isInherited ? quota.bytes : needed;
     const fits = needed <= capacity.bytes || bytes < capacity.bytes;

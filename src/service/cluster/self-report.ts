@@ -2,13 +2,7 @@
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import { canVote, type RaftStatus } from "../../core/raft/status.ts";
-import {
-  type NodeEvent,
-  type NodeReport,
-  QUARANTINED,
-  QUOTA_NEARLY_FULL,
-  type UploadClaim,
-} from "../../net/peer/wire/report-codec.ts";
+import type { NodeEvent, NodeReport, UploadClaim } from "../../net/peer/wire/report-codec.ts";
 import type { ConsistencyCheck } from "./consistency-check.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 import type { ClientRequestStats } from "./client-request-stats.ts";
@@ -124,7 +118,7 @@ export class SelfReport {
   #problem({ isRecovering, diskHangs, writingMs }: RaftStatus): string | null {
     const { service } = this.#deps;
     const { consistencyCheck } = service;
-    if (consistencyCheck.isCorrupt) return QUARANTINED;
+    if (consistencyCheck.isCorrupt) return "its state differs from the majority's";
     if (isRecovering) return "it is recovering lost data from the other members";
     const { bytes, isDiskLow } = consistencyCheck.capacity;
     if (isDiskLow) return "its disk is nearly full";
@@ -132,7 +126,7 @@ export class SelfReport {
     const usage = service.storeStatus();
     // Only the member with the smallest capacity, which sets the quota, reports this.
     const isLimit = bytes <= usage.quota.bytes && isQuotaNearlyFull(usage);
-    return isLimit ? QUOTA_NEARLY_FULL : null;
+    return isLimit ? "its quota for keys is nearly used up" : null;
   }
 }
 

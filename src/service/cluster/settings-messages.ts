@@ -4,16 +4,14 @@ import type { SharedSettings } from "../../net/peer/wire/report-codec.ts";
 
 export interface SmallMember {
   readonly id: NodeId;
-  /** Null if the member's release does not report it. */
-  readonly quota: SharedSettings["quota"] | null;
+  readonly quota: SharedSettings["quota"];
 }
 
 /** Names the members whose quota limits the cluster, their settings, and the remedies. */
 export function smallQuotaMessage(members: readonly SmallMember[]): string {
-  const causes = members.map(({ id, quota }) =>
-    quota === null
-      ? `${id} has a smaller quota than other members (--quota-bytes or --quota-backend-bytes)`
-      : `${id} has a smaller quota than other members (${quota.bytes} bytes, ${quota.source})`,
+  const causes = members.map(
+    ({ id, quota }) =>
+      `${id} has a smaller quota than other members (${quota.bytes} bytes, ${quota.source})`,
   );
   return (
     `${causes.join(", and ")}. Raise that quota, remove that member, or free what quorate du ` +

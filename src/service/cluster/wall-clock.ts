@@ -1,6 +1,5 @@
 /** Logs the leader's wall clock, from which the store derives the times of revisions. */
 import { encodeCommand } from "../../core/kv/commands/command.ts";
-import { FORMAT_4, formatOf } from "../../core/kv/format.ts";
 import { CLOCK_SKEW_MS } from "../../core/kv/mvcc/wall-clocks.ts";
 import type { RaftNode } from "../../core/driver/node.ts";
 import type { KvStore } from "../../core/kv/store.ts";
@@ -23,20 +22,12 @@ export function timeCommand(unixMs: number): Uint8Array {
  * `wallClockAt` converts a time of the monotonic clock.
  */
 export function wallClockLogger(
-  store: Pick<KvStore, "format">,
   wallClockAt: (now: Millis) => number,
 ): (raft: RaftView<"propose">, now: Millis) => void {
   let logged = { term: -1, offset: 0 };
-  let checked = { term: -1, hasTimes: false };
   return (raft, now) => {
     const { core } = raft;
     if (core.role.kind !== "leader") return;
-    // A leader that has just restarted may not have applied the raise of the format yet.
-    if (store.format < FORMAT_4 && checked.term !== core.term) {
-      const hasTimes = core.log.hasUnappliedCommand((command) => formatOf(command) >= FORMAT_4);
-      checked = { term: core.term, hasTimes };
-    }
-    if (store.format < FORMAT_4 && !checked.hasTimes) return;
     const unixMs = wallClockAt(now);
     const offset = unixMs - core.clusterTime();
     if (logged.term === core.term && Math.abs(offset - logged.offset) <= DRIFT_MS_MAX) return;

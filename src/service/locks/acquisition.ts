@@ -4,7 +4,6 @@
  * Requests with the same owner share one key, even across nodes. Each request puts the key when it
  * enters, so the mod revision shows whether a later request has arrived.
  */
-import type { Lease } from "../../core/kv/leases.ts";
 import type { LeaseChoice } from "../../core/kv/commands/operation.ts";
 import type { KvResult } from "../../core/kv/commands/result.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
@@ -160,16 +159,13 @@ export class Acquisition {
     const lease = leases.of(own);
     if (lease === null) return this.#waitForWakeup(until);
     const ttlMs = leases.ttlMs(this.#request.ttlMs);
-    if (lease.ttlMs > ttlMs && this.#mayShorten(own)) return this.#replaceLease(own, { ttlMs });
+    if (lease.ttlMs > ttlMs && this.#mayShorten(own)) return this.#replaceLease(own, ttlMs);
     this.#renewAt ??= (clock.now() + leases.intervalMs(lease)) as Millis;
-    if (leases.isRenewable(lease)) {
-      const stop = leases.keepAlive(lease, this.#renewAt);
-      await this.#waitForWakeup(until).finally(() => (this.#renewAt = stop()));
-    } else if (clock.now() >= this.#renewAt) await this.#replaceLease(own, lease);
-    else await this.#waitForWakeup(Math.min(until, this.#renewAt) as Millis);
+    const stop = leases.keepAlive(lease, this.#renewAt);
+    await this.#waitForWakeup(until).finally(() => (this.#renewAt = stop()));
   }
 
-  async #replaceLease(own: KeyValue, { ttlMs }: Pick<Lease, "ttlMs">): Promise<void> {
+  async #replaceLease(own: KeyValue, ttlMs: number): Promise<void> {
     const revision = await this.#putIfUnchanged(own, { kind: "ttl", ttlMs });
     if (revision === null) return;
     this.#renewAt = null;

@@ -45,14 +45,6 @@ export class WaiterLeases {
     return lease === undefined ? null : this.#deps.store.leases.findIncludingHidden(lease);
   }
 
-  /**
-   * Whether the lease can be renewed. A lease in the first release's format cannot: only another
-   * put extends it.
-   */
-  isRenewable({ id }: Lease): boolean {
-    return this.#deps.store.leases.get(id) !== null;
-  }
-
   /** The time between two renewals. */
   intervalMs({ ttlMs }: Lease): number {
     return ttlMs / RENEWALS_PER_TTL;

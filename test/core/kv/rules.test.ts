@@ -120,7 +120,7 @@ const OTHER_NUMBERS = {
   "codes in commands and digests, which the golden logs contain": [
     "commands/command.ts: HAS_LEASE",
     "digest.ts: C1 C2 C3 ADD_FIRST ADD_SECOND TWO_32 WHOLE_BYTES_MAX",
-    "format.ts: FORMAT FORMAT_3 FORMAT_4 FORMAT_5",
+    "format.ts: BASE_FORMAT FORMAT FORMAT_3 FORMAT_4 FORMAT_5",
     "commands/operation.ts: RETURN_PREVIOUS KEEP_VALUE",
     "mvcc/query.ts: KEYS_ONLY COUNT_ONLY ORDERED BOUNDED AT_REVISION REVERSE SINGLE FROM UP_TO",
   ],

@@ -29,14 +29,13 @@ const BACKLOG = { bytes: 1_000_000, ms: 1_000 };
 
 /** A leader whose followers always respond to heartbeats. */
 class SlowLeader extends TestLeader {
-  readonly link: { backlogs: readonly string[]; isOld: boolean };
+  readonly link: { backlogs: readonly string[] };
   readonly sent = [];
 
   constructor(followers = FOLLOWERS) {
-    const link = { backlogs: [], isOld: false };
+    const link = { backlogs: [] };
     super(["n1", ...followers].join(), {
       probeBacklog: (id) => (link.backlogs.includes(id) ? BACKLOG : { bytes: 0, ms: 0 }),
-      hasWriteQueue: () => !link.isOld,
       tickMs: STEP_MS,
       logBytesMax: 2 ** 30,
       unappliedEntriesMax: 10_000,
@@ -97,7 +96,7 @@ describe("a leader resigns", () => {
     expect(new SlowLeader().run(2 * LASTING_MS, conditions)).not.toBeNull();
   });
 
-  test("if writes of an earlier release keep arriving, and wait in its log", () => {
+  test("if writes keep arriving, and wait in its log", () => {
     const conditions = { backlogs: FOLLOWERS, bytes: STEP_BYTES, acknowledging: [] };
     expect(new SlowLeader().run(3 * LASTING_MS, conditions)).not.toBeNull();
   });
@@ -219,12 +218,6 @@ describe("after a series has tried every majority", () => {
     const leader = new SlowLeader().follows({ backlogBytes: 3 * TRIAL_BYTES });
     const returned = { successor: "n2", members: ["n1", "n2"], backlogBytes: 3 * TRIAL_BYTES };
     expect(leader.run(2 * LASTING_MS, OVERLOAD)).toMatchObject(returned);
-  });
-
-  test("leadership does not return to a member of 0.11.0, which would not campaign", () => {
-    const leader = new SlowLeader().follows({ backlogBytes: 3 * TRIAL_BYTES });
-    leader.link.isOld = true;
-    expect(leader.run(3 * LASTING_MS, OVERLOAD)).toBeNull();
   });
 
   test("a predecessor that does not catch up gets no second try", () => {

@@ -37,9 +37,3 @@ test("--max-txn-ops can be set below its default", async () => {
   expect(await create(2)).toMatchObject({ succeeded: true });
   expect(await create(3)).toMatchObject(TOO_MANY);
 });
-
-test("a long transaction is refused while a member lacks the required command format", async () => {
-  const { create } = await start(1_000, { format: 3 });
-  expect(await create(128)).toMatchObject({ succeeded: true });
-  expect(await create(129)).toMatchObject({ code: 14 });
-});

@@ -61,13 +61,6 @@ test("initial members keep their ids, and a re-added member gets a new id", asyn
   expect(backend.header().memberId).toBe(released);
 });
 
-test("configurations keep the old format while a member runs an older version", async () => {
-  const { leader, add, join } = await start(["n1"], { format: 2 });
-  await add();
-  expect(await join("a", "first")).toEqual({ type: "later", why: expect.stringMatching(/upgr/) });
-  expect(encodeConfiguration(leader.node.currentMembers().configuration)[0]).toBe(2);
-});
-
 test("a node can join with any name, but only from a peer URL that was added", async () => {
   const { backend, add, join } = await start(["n1"]);
   expect(await join("mine", "first")).toMatchObject({ type: "refused" });

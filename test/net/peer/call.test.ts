@@ -111,14 +111,9 @@ describe("replies", () => {
     expect(seen).toEqual([n1, question]);
   });
 
-  test("report returns the node's status, and detects a peer too old to support it", async () => {
+  test("report returns the node's status", async () => {
     const server = await lab.server();
     expect(await connected(server.url).calls.report(n2, null, LONG_TIMEOUT_MS)).toEqual(REPORT);
-    const old = await lab.raw((socket) => {
-      socket.once("data", () => socket.end("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n"));
-    });
-    const error = await failure(connected(old.url).calls.report(n2, null, LONG_TIMEOUT_MS));
-    expect(error.isUnknownPath).toBe(true);
   });
 
   test("hello is served even to a non-member", async () => {

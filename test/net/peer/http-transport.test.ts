@@ -1,6 +1,5 @@
 /** Raft messages to real servers: ordering, batching, limits and failures. */
 import { once } from "node:events";
-import { connect } from "node:net";
 import { buildConnector } from "undici";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { Transport } from "../../../src/core/driver/interfaces.ts";
@@ -62,73 +61,6 @@ test("messages sent in one event loop turn form one batch", async () => {
   transport.send(n2, [append(2), heartbeatOf(0, 1)]);
   await until("all messages are received", () => server.received.length === 3);
   expect(transport.stats().get(n2)?.batches).toBe(1);
-});
-
-test("a peer's headers say which extensions of the protocol it supports", async () => {
-  const readIndex = vi.fn(async () => ({ type: "confirmed", term: 7, index: 1, byLease: false }));
-  const server = await lab.server({ handlers: { readIndex } });
-  const extensions = /quorate-(times|read-confirmation): 1\r\n/g;
-  let isOld = false;
-  let responses = "";
-  const proxy = await lab.raw((near) => {
-    const far = connect(server.port, "127.0.0.1").on("error", () => {});
-    near.on("close", () => far.destroy()).pipe(far);
-    far.setEncoding("latin1").on("data", (text: string) => {
-      responses += text;
-      near.write(isOld ? text.replace(extensions, "") : text, "latin1");
-    });
-  });
-  const { transport } = lab.transport();
-  transport.setPeers(new Map([[n2, proxy.url]]));
-  expect(transport.supports(n2, "clusterTime")).toBe(false);
-  const confirmation = { term: 7, epoch: 3, lastIndex: 9 };
-  const receivedConfirmation = async () => {
-    await transport.calls.readIndex(n2, { mayLease: false, confirmation }, 10_000);
-    return readIndex.mock.lastCall[1].confirmation;
-  };
-  for (isOld of [false, true, false]) {
-    for (const socket of proxy.sockets) socket.destroy();
-    await until("the stream is closed", () => !transport.stats().get(n2).isConnected);
-    expect(await receivedConfirmation()).toBeUndefined();
-    // The first message opens the stream, and the second finds it open.
-    for (const time of [5, 6]) {
-      transport.send(n2, [{ ...heartbeatOf(0, 1), time }]);
-      await until("the heartbeat arrives", () => server.received.length === 1);
-      expect(server.received.pop().time).toBe(isOld ? undefined : time);
-    }
-    expect(transport.supports(n2, "clusterTime")).toBe(!isOld);
-    expect(await receivedConfirmation()).toEqual(isOld ? undefined : confirmation);
-  }
-  // This header would make a member of 0.9.0 delete a lock's key late.
-  expect(responses).not.toContain("quorate-lock-fence");
-});
-
-test("requests to a version 0.1 peer are sent one at a time", async () => {
-  const count = { inFlight: 0, most: 0 };
-  const old = await lab.raw((socket) => {
-    socket.on("data", (bytes) => {
-      const text = bytes.toString("latin1");
-      if (text.startsWith("GET "))
-        socket.end("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n");
-      const requests = text.split("POST ").length - 1;
-      count.inFlight += requests;
-      count.most = Math.max(count.most, count.inFlight);
-      setTimeout(() => {
-        count.inFlight -= requests;
-        socket.write("HTTP/1.1 204 No Content\r\n\r\n".repeat(requests));
-      }, 5);
-    });
-  });
-  const { transport } = lab.transport();
-  transport.setPeers(new Map([[n2, old.url]]));
-  const stats = () => transport.stats().get(n2);
-  for (let i = 0; (stats()?.batches ?? 0) < 5; i++) {
-    transport.send(n2, [append(i)]);
-    await new Promise(setImmediate);
-  }
-  await until("all requests are answered", () => stats()?.queued === 0 && count.inFlight === 0);
-  expect(count.most).toBe(1);
-  expect(stats()?.failures).toBe(0);
 });
 
 test("a batch does not wait for the response to the previous one", async () => {

@@ -25,7 +25,7 @@ async function connected(plan: Parameters<Lab["server"]>[0]) {
 }
 
 describe.each(ALL_CALLS)("the %s call", (name, { path, frame }) => {
-  const ways = frame === undefined ? ["POST"] : ["POST", "stream"];
+  const ways = [name !== "messages" && "POST", frame !== undefined && "stream"].filter(Boolean);
 
   test.each(ways)("fails alone if its handler throws (sent by %s)", async (way) => {
     const handler = vi.fn();
@@ -42,7 +42,7 @@ describe.each(ALL_CALLS)("the %s call", (name, { path, frame }) => {
       handler.mockImplementationOnce(broken);
       const result = await call();
       // Messages on a stream have no reply.
-      if (name !== "messages" || way === "POST") expect(result).toMatchObject({ sent: true });
+      if (name !== "messages") expect(result).toMatchObject({ sent: true });
       expect(onError.mock.calls.splice(0)).toEqual([[bug, expect.stringContaining(path)]]);
     }
     handler.mockReturnValue(reply[0]);

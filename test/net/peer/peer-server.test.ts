@@ -2,9 +2,8 @@
 import { connect, type Socket } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
 import { MalformedError } from "../../../src/lib/bytes.ts";
-import { encodeMessages } from "../../../src/net/peer/wire/codec.ts";
 import { PEER_CALLS } from "../../../src/net/peer/wire/peer-calls.ts";
-import { heartbeatOf, n1 } from "./arbitrary.ts";
+import { n1 } from "./arbitrary.ts";
 import { until } from "../../support/until.ts";
 import { IDENTITY_LINES as identity, Lab, type RunningServer } from "./peers.ts";
 
@@ -12,7 +11,7 @@ const lab = new Lab();
 afterEach(() => lab.close());
 
 const msgpack = "content-type: application/msgpack";
-const body = Buffer.from(encodeMessages([heartbeatOf(1, 1)]));
+const body = Buffer.from(PEER_CALLS.forward.request.encode([Uint8Array.of(7)]));
 
 /** A raw connection that records the server's response. */
 class Wire {
@@ -54,7 +53,7 @@ class Wire {
   }
 }
 
-const path = "/raft/v1/messages";
+const { path } = PEER_CALLS.forward;
 const post = (server: RunningServer, headers: readonly string[], bytes: Uint8Array) =>
   new Wire(server)
     .head(path, [...identity, ...headers, `content-length: ${bytes.length}`])
@@ -64,8 +63,8 @@ const post = (server: RunningServer, headers: readonly string[], bytes: Uint8Arr
 describe("request bodies", () => {
   test("a valid body is delivered", async () => {
     const server = await lab.server();
-    expect((await post(server, [msgpack], body)).status).toBe(204);
-    expect(server.received).toEqual([heartbeatOf(1, 1)]);
+    expect((await post(server, [msgpack], body)).status).toBe(200);
+    expect(server.forwarded).toEqual([Uint8Array.of(7)]);
   });
 
   test.each([
@@ -89,13 +88,13 @@ describe("request bodies", () => {
     const wire = await post(server, headers, bytes);
     expect(wire.status).toBe(status);
     expect(wire.answer).toMatch(/\r\n\r\n\{"code":"[A-Z_]+","error":".+"\}$/);
-    expect(server.received).toEqual([]);
+    expect(server.forwarded).toEqual([]);
   });
 
   test("an oversized content-length is rejected before the body is sent", async () => {
     const server = await lab.server();
     const length = (bytes: number) => `content-length: ${bytes}`;
-    const headers = [...identity, msgpack, length(PEER_CALLS.messages.bytesMax + 1)];
+    const headers = [...identity, msgpack, length(PEER_CALLS.forward.bytesMax + 1)];
     expect((await new Wire(server).head(path, headers).answered()).status).toBe(413);
     const chunk = [...identity, msgpack, length(PEER_CALLS.snapshot.bytesMax + 1)];
     expect((await new Wire(server).head("/raft/v1/snapshot", chunk).answered()).status).toBe(413);
@@ -114,11 +113,11 @@ describe("request bodies", () => {
   test("a body is discarded if the sender disconnects midway", async () => {
     const server = await lab.server();
     const headers = [...identity, msgpack, `content-length: ${body.length}`];
-    const wire = new Wire(server).head(path, headers).bytes(body.subarray(0, 10));
+    const wire = new Wire(server).head(path, headers).bytes(body.subarray(0, 5));
     await until("the request has begun", () => server.posts === 1);
     wire.socket.destroy();
-    expect((await post(server, [msgpack], body)).status).toBe(204);
-    expect(server.received).toHaveLength(1);
+    expect((await post(server, [msgpack], body)).status).toBe(200);
+    expect(server.forwarded).toHaveLength(1);
   });
 
   test("duplicate headers and conflicting body lengths are rejected", async () => {
@@ -127,7 +126,7 @@ describe("request bodies", () => {
     expect((await post(server, twice, body)).status).toBe(400);
     expect((await post(server, [msgpack, "content-length: 3"], body)).status).toBe(400);
     expect((await post(server, [msgpack, "transfer-encoding: chunked"], body)).status).toBe(400);
-    expect(server.received).toEqual([]);
+    expect(server.forwarded).toEqual([]);
   });
 
   test("unknown routes and methods get a 404", async () => {
@@ -166,14 +165,14 @@ describe("connections", () => {
     const drip = setInterval(() => wire.bytes(Uint8Array.of(0x90)), 20);
     await until("closed", () => wire.closed).finally(() => clearInterval(drip));
     expect(wire.status).toBe(408);
-    expect(server.received).toEqual([]);
+    expect(server.forwarded).toEqual([]);
   });
 
   test("slow connections do not block others", async () => {
     const server = await lab.server({ limits: { headersTimeoutMs: 60_000 } });
     const slow = Array.from({ length: 100 }, () => new Wire(server));
     for (const wire of slow) wire.socket.write("POST ");
-    expect((await post(server, [msgpack], body)).status).toBe(204);
+    expect((await post(server, [msgpack], body)).status).toBe(200);
     for (const wire of slow) wire.socket.destroy();
   });
 
@@ -220,7 +219,7 @@ describe("a handler", () => {
   test("can reject a body as malformed", async () => {
     const server = await lab.server({
       handlers: {
-        messages: () => {
+        forward: () => {
           throw new MalformedError("not so");
         },
       },

@@ -43,6 +43,7 @@ export const IDENTITY_LINES = [
   "quorate-to: n2",
   "quorate-incarnation: n1-first",
   "quorate-since: 0",
+  "quorate-start: 0",
   "quorate-life: 0",
   "quorate-peer-url: http://127.0.0.1:1",
 ];
@@ -54,6 +55,8 @@ export interface RunningServer {
   readonly url: string;
   readonly port: number;
   readonly received: Message[];
+  /** The proposals of the `forward` calls. */
+  readonly forwarded: Uint8Array[];
   /** The foreign clusters whose nodes addressed this node as their member. */
   readonly mistaken: readonly string[];
   /** How many POSTs arrived. */
@@ -92,13 +95,14 @@ export class Lab {
   /** Starts a peer server, by default for n2. */
   async server(plan: ServerPlan = {}): Promise<RunningServer> {
     const received: Message[] = [];
+    const forwarded = [];
     const mistaken: string[] = [];
     const self = { ...identityOf(plan.id ?? n2), ...plan.self };
     const { app, listener } = createPeerServer({
       format: 2,
       self,
       admission: { admit: () => "yes", ...plan.admission },
-      handlers: { ...defaultHandlers(received), ...plan.handlers },
+      handlers: { ...defaultHandlers(received, forwarded), ...plan.handlers },
       onForeignCluster: ({ foreign }) => mistaken.push(foreign),
       requests: plan.requests ?? testLayer(),
       onReceived: () => {},
@@ -109,7 +113,8 @@ export class Lab {
     this.#closers.push(() => app.close());
     const port = await listener.listen({ host: "127.0.0.1", port: plan.port ?? 0 });
     const url = `http://127.0.0.1:${port}`;
-    const running: RunningServer = { app, listener, self, url, port, received, mistaken, posts: 0 };
+    const recorded = { received, forwarded, mistaken, posts: 0 };
+    const running: RunningServer = { app, listener, self, url, port, ...recorded };
     app.server.on("request", () => {
       running.posts += 1;
     });
@@ -196,13 +201,14 @@ export class Lab {
   }
 }
 
-function defaultHandlers(received: Message[]): PeerHandlers {
+function defaultHandlers(received: Message[], forwarded): PeerHandlers {
   const term = 7 as Term;
   return {
     messages: (_sender, messages) => {
       received.push(...messages);
     },
     forward: (_from, proposals) => {
+      forwarded.push(...proposals);
       const positions = proposals.map((_, i) => ({ index: (10 + i) as Index, term }));
       return Promise.resolve({ type: "taken", term, positions });
     },

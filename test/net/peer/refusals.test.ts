@@ -2,8 +2,8 @@
 import { Client } from "undici";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { isRefusalCode, REFUSALS } from "../../../src/net/peer/wire/identity.ts";
-import { encodeMessages } from "../../../src/net/peer/wire/codec.ts";
-import { appendOf, heartbeatOf, n1, n2 } from "./arbitrary.ts";
+import { PEER_CALLS } from "../../../src/net/peer/wire/peer-calls.ts";
+import { appendOf, n1, n2 } from "./arbitrary.ts";
 import { until } from "../../support/until.ts";
 import { identityOf, Lab, LONG_TIMEOUT_MS, type RunningServer } from "./peers.ts";
 
@@ -18,31 +18,33 @@ const good = {
   "quorate-to": "n2",
   "quorate-incarnation": "n1-first",
   "quorate-since": "0",
+  "quorate-start": "0",
   "quorate-life": "0",
   "quorate-peer-url": "http://127.0.0.1:1",
 };
 
 async function postWith(server: RunningServer, headers: Record<string, string | undefined>) {
   const client = new Client(server.url);
-  const body = encodeMessages([heartbeatOf(1, 1)]);
+  const body = PEER_CALLS.forward.request.encode([Uint8Array.of(7)]);
   const given = Object.entries({ ...good, ...headers }).filter(([, value]) => value !== undefined);
   const reply = await client.request({
     method: "POST",
-    path: "/raft/v1/messages",
+    path: PEER_CALLS.forward.path,
     headers: given.flat() as string[],
     body,
   });
   const text = await reply.body.text();
   await client.destroy();
-  const answer = text === "" ? {} : (JSON.parse(text) as { code: string; error: string });
+  const answer =
+    reply.statusCode === 200 ? {} : (JSON.parse(text) as { code: string; error: string });
   return { status: reply.statusCode, ...answer };
 }
 
 describe("the peer server, before it reads the body,", () => {
   test("accepts valid headers", async () => {
     const server = await lab.server();
-    expect(await postWith(server, {})).toEqual({ status: 204 });
-    expect(server.received).toHaveLength(1);
+    expect(await postWith(server, {})).toEqual({ status: 200 });
+    expect(server.forwarded).toHaveLength(1);
   });
 
   test.each<[string, Record<string, string | undefined>, number, string]>([
@@ -88,7 +90,7 @@ describe("the peer server, before it reads the body,", () => {
     });
     expect(await postWith(server, headers)).toMatchObject({ status, code });
     expect(isRefusalCode(code) && REFUSALS[code]).toBe(status);
-    expect(server.received).toEqual([]);
+    expect(server.forwarded).toEqual([]);
   });
 
   test("reports a node of another cluster only if it addresses this node by name", async () => {

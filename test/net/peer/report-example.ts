@@ -1,6 +1,7 @@
 /** An example of a leader's status report. */
 import type { NodeId } from "../../../src/core/raft/types.ts";
 import type { NodeReport } from "../../../src/net/peer/wire/report-codec.ts";
+import { sharedSettingsFor } from "../../support/shared-settings.ts";
 
 export const REPORT: NodeReport = {
   version: "1.2.3",
@@ -22,5 +23,9 @@ export const REPORT: NodeReport = {
   watchers: 4,
   lastBackup: null,
   events: [{ id: "n2-17", time: "2026-12-23T09:59:58.000Z", text: "n2 leads, after 0.61 s — ✓" }],
+  archivesFrom: null,
+  archivedIndex: null,
+  uploadClaim: null,
+  settings: sharedSettingsFor(1_000),
   members: [{ name: "n1" as NodeId, peerUrl: "http://127.0.0.1:5001" }],
 };

@@ -4,11 +4,10 @@ import type { Socket } from "node:net";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { ForwardReply } from "../../../src/net/peer/wire/call-schemas.ts";
 import type { Term } from "../../../src/core/raft/types.ts";
-import { decodeMessages } from "../../../src/net/peer/wire/codec.ts";
-import { FrameReader } from "../../../src/net/peer/wire/frames.ts";
 import { PeerCallError } from "../../../src/net/peer/sending/peer-link.ts";
 import { type Admission, identityHeaders } from "../../../src/net/peer/wire/identity.ts";
 import { appendOf, heartbeatOf, n1, n2 } from "./arbitrary.ts";
+import { RELEASE_HEADER_LINES } from "../../../src/net/peer/wire/release.ts";
 import { until } from "../../support/until.ts";
 import { IDENTITY_LINES, identityOf, Lab, LONG_TIMEOUT_MS, type RunningServer } from "./peers.ts";
 
@@ -17,7 +16,8 @@ afterEach(() => lab.close());
 
 const put = [Uint8Array.of(1)];
 const SWITCH =
-  "HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: quorate-frames\r\n\r\n";
+  "HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: quorate-frames\r\n" +
+  `${RELEASE_HEADER_LINES}\r\n`;
 
 /** A transport with an open stream to the server. */
 async function streaming(server: RunningServer, self = identityOf(n1)) {
@@ -194,30 +194,6 @@ async function upgraded(server: RunningServer): Promise<Socket> {
   expect(answer.toString("latin1")).toMatch(/^HTTP\/1.1 101 /);
   return socket;
 }
-
-test("an older peer hears nothing of resignations, congestion or leases", async () => {
-  const envelope = { from: n1, to: n2 };
-  const received = [];
-  const old = await lab.raw((socket) => {
-    socket.once("data", () => {
-      const frames = new FrameReader();
-      socket.write(SWITCH);
-      socket.on("data", (chunk) => {
-        for (const { id, body } of frames.read(chunk))
-          if (id === 0) received.push(...decodeMessages(body, envelope));
-      });
-    });
-  });
-  const { transport } = lab.transport();
-  transport.setPeers(new Map([[n2, old.url]]));
-  const response = { ...envelope, type: "heartbeatResponse", term: 1, readSeq: 0 };
-  transport.send(n2, [
-    { ...envelope, type: "resigned", term: 1, members: [n1], failures: 0, backlogBytes: 1 },
-    { ...response, isCongested: true, promise: { electionMs: 500, leaseMs: 452 } },
-  ]);
-  await until("the batch arrives", () => received.length > 0);
-  expect(received).toEqual([response]);
-});
 
 test("a request without an upgrade header gets a 426", async () => {
   const server = await lab.server();

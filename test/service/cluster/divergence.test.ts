@@ -47,8 +47,6 @@ class Members {
   readonly silent = new Set<NodeId>();
   /** These members know no leader, as after a restart. */
   readonly leaderless = new Set<NodeId>();
-  /** These members respond as version 0.6 does. */
-  readonly old = new Set<NodeId>();
   readonly replies = new Map<NodeId, DigestReply>();
   readonly leaders: LeaderWatch;
   #now = 0;
@@ -75,10 +73,7 @@ class Members {
     new DivergenceCheck({
       node: { status: () => ({ configuration }) as unknown as RaftStatus },
       store: leader.store,
-      calls: {
-        digest: (peer, question) => this.#ask(peer, question),
-        report: async (peer) => this.#report(peer),
-      },
+      calls: { digest: (peer, question) => this.#ask(peer, question) },
       leaders: this.leaders,
       consistencyCheck: leader.consistencyCheck,
       onRound: () => {},
@@ -124,22 +119,12 @@ class Members {
     if (this.silent.has(peer)) throw new PeerCallError(peer, "it is silent", { sent: false });
     const { consistencyCheck } = this.node(peer);
     const leader = this.leaderless.has(peer) || consistencyCheck.isCorrupt ? null : n1;
-    if (leader === null && this.old.has(peer)) return { chain: null, page: null, capacity: null };
     const opened = { node: { status: () => ({ leader }) } };
     const parts = { opened, service: { consistencyCheck }, self: {}, disk: { list: () => [] } };
     const handlers = peerHandlers(parts, { isRunning: () => true });
     const answer = await handlers.digest({ from: n1 }, question);
     this.replies.set(peer, answer);
     return reply.decode(reply.encode(answer));
-  }
-
-  /** The texts are those that earlier releases send. */
-  #report(peer: NodeId) {
-    const { isCorrupt } = this.node(peer).consistencyCheck;
-    const trouble = isCorrupt
-      ? "its state differs from the majority's"
-      : "its disk is not responding";
-    return { trouble, counts: false };
   }
 }
 
@@ -326,30 +311,26 @@ test("only the leader requests digests, and a new term restarts the comparison",
   expect(members.questions.at(-1)).toMatchObject({ term: 9, round: 1, majority: null });
 });
 
-test.each(["this", "an earlier"])(
-  "a member of %s release counts as diverged once for each quarantine, and never for a restart",
-  async (release) => {
-    const members = new Members(THREE);
-    if (release !== "this") members.old.add(n2).add(n3);
-    const { consistencyCheck } = members.node(n1);
-    const restart = async (id: NodeId) => {
-      for (const state of [members.silent, members.leaderless]) {
-        state.add(id);
-        await members.rounds(6);
-        state.delete(id);
-      }
-      await members.rounds(2);
-    };
-    members.write("key", "a");
-    await restart(n2);
-    expect(consistencyCheck.divergences).toBe(0);
-    // The leader sees no wrong digest, as after a quarantine in an earlier term.
-    members.node(n2).consistencyCheck.markCorrupt();
-    await restart(n2);
-    await restart(n2);
-    expect(consistencyCheck.divergences).toBe(1);
-  },
-);
+test("a member counts as diverged once for each quarantine, and never for a restart", async () => {
+  const members = new Members(THREE);
+  const { consistencyCheck } = members.node(n1);
+  const restart = async (id: NodeId) => {
+    for (const state of [members.silent, members.leaderless]) {
+      state.add(id);
+      await members.rounds(6);
+      state.delete(id);
+    }
+    await members.rounds(2);
+  };
+  members.write("key", "a");
+  await restart(n2);
+  expect(consistencyCheck.divergences).toBe(0);
+  // The leader sees no wrong digest, as after a quarantine in an earlier term.
+  members.node(n2).consistencyCheck.markCorrupt();
+  await restart(n2);
+  await restart(n2);
+  expect(consistencyCheck.divergences).toBe(1);
+});
 
 test("a wrong digest and the quarantine that follows count as one divergence", async () => {
   const members = new Members(THREE);
@@ -359,7 +340,7 @@ test("a wrong digest and the quarantine that follows count as one divergence", a
   expect(members.node(n1).consistencyCheck.divergences).toBe(1);
 });
 
-test("only a quarantined member omits its capacity, which earlier leaders rely on", async () => {
+test("only a quarantined member omits its capacity, which the leader relies on", async () => {
   const members = new Members(THREE);
   members.leaderless.add(n2);
   members.node(n3).consistencyCheck.markCorrupt();

@@ -4,8 +4,6 @@
  */
 import { expect, onTestFinished, test } from "vitest";
 import type { Quota } from "../../../src/core/kv/commands/command.ts";
-import { FORMAT_3 } from "../../../src/core/kv/format.ts";
-import { NO_QUOTA } from "../../../src/core/kv/state.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
 import { Lab, type LabNode, type LabOptions, putOf, within } from "../lab.ts";
 
@@ -46,16 +44,10 @@ test("early writes do not earn a new cluster the higher quota of an upgraded one
   expect(leader.store.quota).toEqual(CAPACITY);
 });
 
-test("the first quota has the leader's settings, as far as the format allows", async () => {
+test("the first quota has the leader's settings", async () => {
   const limits = { retention: null, quotaCountsLikeEtcd: true };
-  const firstQuota = async (options: LabOptions): Promise<Quota> => {
-    const lab = await startCluster(["n1"], { limits, ...options });
-    return (await lab.leader()).store.quota;
-  };
-  expect(await firstQuota({})).toEqual({ ...CAPACITY, keepsHistory: true, countsLikeEtcd: true });
-  expect(await firstQuota({ format: FORMAT_3 })).toEqual({ ...CAPACITY, keepsHistory: true });
-  // Version 0.1 would exit on a quota command.
-  expect(await firstQuota({ format: 1 })).toBe(NO_QUOTA);
+  const { store } = await (await startCluster(["n1"], { limits })).leader();
+  expect(store.quota).toEqual({ ...CAPACITY, keepsHistory: true, countsLikeEtcd: true });
 });
 
 test("the first leader's low disk does not refuse the writes of the whole cluster", async () => {

@@ -6,7 +6,6 @@ import { KvStore } from "../../../src/core/kv/store.ts";
 import { configurationOf } from "../../../src/core/raft/membership.ts";
 import type { NodeId, Term } from "../../../src/core/raft/types.ts";
 import type { Millis } from "../../../src/lib/clock.ts";
-import { QUOTA_NEARLY_FULL } from "../../../src/net/peer/wire/report-codec.ts";
 import { configFrom } from "../../../src/server/config/config.ts";
 import { sharedSettingsOf } from "../../../src/server/config/shared-settings.ts";
 import { MemberSettings } from "../../../src/service/cluster/member-settings.ts";
@@ -87,7 +86,6 @@ test.each([
     { settings: settingsOf({ ...BACKUPS, backupEvery: "360m" }) },
   ],
   ["a member that makes no backups", { settings: settingsOf({ backupKeep: "1" }) }],
-  ["a release that reports no settings", {}],
 ])("the leader does not warn of %s", async (_, report) => {
   const { poll, state } = viewOf(settingsOf(BACKUPS), report);
   await poll();
@@ -111,12 +109,6 @@ test.each([
   const message = await viewOf(LARGE, { settings }).refuse(settings.quota.bytes);
   expect(message).toContain("n3 has a smaller quota");
   expect(message).toContain(text);
-});
-
-test("a refusal names an older member that reports a full quota", async () => {
-  const { refuse } = viewOf(LARGE, { trouble: QUOTA_NEARLY_FULL });
-  expect(await refuse(8_192)).toContain("n3 has a smaller quota");
-  expect(await refuse(GIB)).toBeNull();
 });
 
 test("a refusal names no member if all have the same quota, or if the disks are low", async () => {

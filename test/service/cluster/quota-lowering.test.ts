@@ -95,7 +95,6 @@ class Cluster {
 describe.each([
   ["by age", { keepsHistory: false }],
   ["until it is compacted", { keepsHistory: true }],
-  ["by age, in format 4", { keepsHistory: false, format: 4 }],
 ])("with history that is kept %s", (_, options) => {
   test.each([4_096, 20_000, 29_000, 31_000, 45_000, 59_000])(
     "a quota of %i bytes on one member refuses growth until it is corrected, and trims nothing",

@@ -1,4 +1,4 @@
-/** The leader sets the quota and the format to what all members support. */
+/** The leader sets the quota to what all members support. */
 import { describe, expect, test } from "vitest";
 import { encodeCommand, type Quota } from "../../../src/core/kv/commands/command.ts";
 import { FORMAT } from "../../../src/core/kv/format.ts";
@@ -6,8 +6,7 @@ import { NO_QUOTA } from "../../../src/core/kv/state.ts";
 import { KvStore } from "../../../src/core/kv/store.ts";
 import { configurationOf } from "../../../src/core/raft/membership.ts";
 import type { Millis } from "../../../src/lib/clock.ts";
-import { asIndex, type NodeId, type Term } from "../../../src/core/raft/types.ts";
-import { FormatUpgrade } from "../../../src/service/cluster/format-upgrade.ts";
+import { type NodeId, type Term } from "../../../src/core/raft/types.ts";
 import { QuotaManager } from "../../../src/service/cluster/quota-manager.ts";
 import { chunksOf, del, put, restore } from "../../core/kv/fixtures.ts";
 
@@ -19,21 +18,13 @@ const capacity = (bytes: number, isDiskLow = false): Quota => ({ bytes, isDiskLo
 class Fixture {
   now = 0;
   readonly store = new KvStore();
-  /** The formats of n1, n2 and n3; null if a member has not responded. */
-  formats: readonly (number | null)[] = [1, 1, 1];
   readonly members = ["n1", "n2", "n3"] as NodeId[];
   readonly transfers = [];
   readonly deps = {
     keepsHistory: false,
     isQuotaSet: false,
     memberSettings: { of: () => undefined },
-    formatOf: (id: NodeId) => this.formats[this.members.indexOf(id)] ?? null,
     node: {
-      currentMembers: () => ({
-        configuration: configurationOf({ voters: this.members }),
-        index: asIndex(1),
-        isCommitted: true,
-      }),
       status: () => ({
         id: "n1",
         unappliedBytes: 0,
@@ -50,7 +41,6 @@ class Fixture {
     clock: { now: () => this.now as Millis, after: () => () => {}, defer: () => {} },
   };
   keeper = new QuotaManager(this.deps);
-  upgrade = new FormatUpgrade(this.deps);
 
   constructor(format = FORMAT) {
     if (format > 1) this.store.apply(encodeCommand({ type: "format", format }), 1);
@@ -59,7 +49,6 @@ class Fixture {
   report(capacities: readonly (Quota | null)[], at: Term = term): Quota {
     const responses = capacities.map((each, i) => ({ id: `n${i + 1}` as NodeId, capacity: each }));
     this.keeper.update(at, responses);
-    this.upgrade.update(responses);
     return this.store.quota;
   }
 }
@@ -138,81 +127,25 @@ test("a new leader does not raise the quota until all members have responded", (
   expect(fixture.report([capacity(9), null, capacity(6)], 4 as Term)).toEqual(capacity(6));
 });
 
-test("a new cluster starts at the newest command format unless a member is older", () => {
-  const [same, mixed] = [new Fixture(1), new Fixture(1)];
-  same.formats = [FORMAT, null, null];
-  mixed.formats = [FORMAT, null, 1];
-  for (const { upgrade } of [same, mixed]) upgrade.begin();
-  expect([same.store.format, mixed.store.format]).toEqual([FORMAT, 1]);
-});
-
 test("the first leader of a restored cluster leaves the quota to the first round", () => {
   const fixture = new Fixture();
   fixture.store.apply(encodeCommand(put("k", "x".repeat(10_000))), 1);
-  fixture.keeper.begin(capacity(5_000), FORMAT);
+  fixture.keeper.begin(capacity(5_000));
   expect(fixture.store.quota).toBe(NO_QUOTA);
 });
 
-test("a new cluster stores its cluster ids only if all members support the format", () => {
-  const clusterIds = { founding: "f0", drawn: "d0" };
-  const [created, mixed, upgraded] = [new Fixture(1), new Fixture(1), new Fixture(2)];
-  for (const fixture of [created, mixed, upgraded]) {
-    fixture.formats = [FORMAT, FORMAT, fixture === mixed ? 2 : FORMAT];
-    fixture.upgrade = new FormatUpgrade({ ...fixture.deps, clusterIds });
-    if (fixture !== upgraded) fixture.upgrade.begin();
-    fixture.formats = [FORMAT, FORMAT, FORMAT];
-    fixture.report([NO_QUOTA, NO_QUOTA, NO_QUOTA]);
-    expect(fixture.store.format).toBe(FORMAT);
-  }
-  const copies = [created, mixed, upgraded].map(({ store }) =>
-    restore(new KvStore(), chunksOf(store)),
-  );
-  expect(copies.map((copy) => copy.clusterIds)).toEqual([clusterIds, null, null]);
-});
-
-test("the command format is raised once all members have responded and support it", () => {
-  const here = capacity(9);
-  const fixture = new Fixture(1);
-  const report = (formats: Fixture["formats"], capacities: readonly (Quota | null)[]) => {
-    fixture.formats = formats;
-    fixture.report(capacities);
-    return fixture.store.format;
-  };
-  expect(report([2, 2, 1], [here, here, here])).toBe(1);
-  expect(report([2, 2, null], [here, here, here])).toBe(1);
-  // A silent member may come back as an older version.
-  expect(report([2, 2, 2], [here, here, null])).toBe(1);
-  fixture.members.push("n4" as NodeId);
-  expect(report([2, 2, 2], [here, here, here])).toBe(1);
-  fixture.members.pop();
-  expect(report([2, 2, 2], [here, here, here])).toBe(2);
-  fixture.report([here, here, here]);
-  const { commands } = fixture.store;
-  expect(report([2, 2, 1], [here, here, here])).toBe(2);
-  expect(fixture.store.commands).toBe(commands);
-  expect(report([3, 3, 2], [here, here, here])).toBe(2);
-  expect(report([3, 3, 3], [here, here, here])).toBe(3);
-});
-
-test("keepsHistory follows the leader's setting once all members support format 2", () => {
-  const fixture = new Fixture(1);
-  fixture.store.apply(encodeCommand({ type: "quota", ...capacity(9) }), 1);
+test("keepsHistory follows the leader's setting", () => {
+  const fixture = new Fixture();
   const all = [capacity(9), capacity(9), capacity(9)];
   fixture.keeper = new QuotaManager({ ...fixture.deps, keepsHistory: true });
-  expect(fixture.report(all)).toEqual(capacity(9));
-  fixture.formats = [2, 2, 2];
-  fixture.report(all);
   expect(fixture.report(all)).toEqual({ ...capacity(9), keepsHistory: true });
   fixture.keeper = new QuotaManager(fixture.deps);
   expect(fixture.report(all)).toEqual(capacity(9));
 });
 
-test("no quota command is proposed while any member might run version 0.1", () => {
+test("a leader sets no quota while it replays a log of an older format", () => {
   const fixture = new Fixture(1);
-  fixture.formats = [FORMAT, FORMAT, 1];
-  fixture.report([capacity(9), capacity(9), null]);
-  fixture.now = 2 * SILENCE_MS;
-  fixture.report([capacity(9), capacity(9), null]);
+  fixture.report([capacity(9), capacity(9), capacity(9)]);
   expect(fixture.store.commands).toBe(0);
 });
 
@@ -224,8 +157,7 @@ describe("an upgraded cluster whose data exceeds the default quota", () => {
   function upgraded(): Fixture {
     const fixture = new Fixture(1);
     fixture.store.apply(encodeCommand(put("k", "x".repeat(10_000 - 129))), 1);
-    fixture.formats = [FORMAT, FORMAT, FORMAT];
-    fixture.report(all(5_000));
+    fixture.store.apply(encodeCommand({ type: "format", format: FORMAT }), 1);
     expect(fixture.report(all(5_000))).toEqual(INHERITED);
     return fixture;
   }
@@ -257,13 +189,10 @@ describe("an upgraded cluster whose data exceeds the default quota", () => {
   });
 });
 
-test("a quota set by etcd's flag uses etcd's accounting once all members support format 4", () => {
-  const fixture = new Fixture(3);
+test("a quota set by etcd's flag uses etcd's accounting", () => {
+  const fixture = new Fixture();
   const capacities = [capacity(9), capacity(9), capacity(9)];
   fixture.keeper = new QuotaManager({ ...fixture.deps, isQuotaSet: true, countsLikeEtcd: true });
-  expect(fixture.report(capacities)).toEqual(capacity(9));
-  fixture.formats = [FORMAT, FORMAT, FORMAT];
-  fixture.report(capacities);
   expect(fixture.report(capacities)).toEqual({ ...capacity(9), countsLikeEtcd: true });
   const memberSettings = { of: () => ({ quota: { bytes: 9, countsLikeEtcd: false } }) };
   fixture.keeper = new QuotaManager({ ...fixture.deps, memberSettings });

@@ -1,11 +1,10 @@
 /** A fault in which an unauthenticated peer, which knows the node names, sends forged requests. */
-import { request } from "undici";
+import { request, upgrade } from "undici";
 import type { NodeId } from "../../../src/core/raft/types.ts";
-import { encodeMessages } from "../../../src/net/peer/wire/codec.ts";
 import { identityHeaders } from "../../../src/net/peer/wire/identity.ts";
 import { PEER_CALLS } from "../../../src/net/peer/wire/peer-calls.ts";
-import { MEDIA_TYPE } from "../../../src/net/peer/wire/protocol.ts";
-import { forgedMessage, forgedNumber } from "../../core/raft/forged.ts";
+import { MEDIA_TYPE, STREAM_PATH, STREAM_PROTOCOL } from "../../../src/net/peer/wire/protocol.ts";
+import { forgedNumber } from "../../core/raft/forged.ts";
 import type { FaultContext } from "./fault-context.ts";
 import type { Nemesis } from "./nemesis.ts";
 
@@ -41,14 +40,16 @@ async function sendForgedRequest({ random, nodes }: FaultContext): Promise<void>
     epoch: random.pick([0, forgedNumber(random)]),
     peerUrl: "http://127.0.0.1:9",
   };
-  const message = forgedMessage(random, { from: id, to: toId });
   const [path, body] = random.pick([
-    [PEER_CALLS.messages.path, encodeMessages(message.type === "snapshot" ? [] : [message])],
     [PEER_CALLS.forward.path, PEER_CALLS.forward.request.encode([Uint8Array.of(1)])],
     [PEER_CALLS.hello.path, PEER_CALLS.hello.request.encode(null)],
   ] as const);
   const headers = { "content-type": MEDIA_TYPE, ...identityHeaders(self, toId, null) };
   const signal = AbortSignal.timeout(TIMEOUT_MS);
+  const opening = { headers, protocol: STREAM_PROTOCOL, signal };
+  const stream = await upgrade(to.member.peerUrl + STREAM_PATH, opening).catch(() => null);
+  stream?.socket.destroy();
+  if (stream !== null) to.problems.push(`${to.name} has accepted a stream from a stranger`);
   const post = { method: "POST", headers, body: Buffer.from(body), signal };
   const response = await fetch(to.member.peerUrl + path, post).catch(() => null);
   const reply = await response?.arrayBuffer().catch(() => null);

@@ -45,7 +45,7 @@ export class Replayer {
   }
 
   /**
-   * Replays up to `count` random requests on a new connection, and resolves when that closes.
+   * Replays up to `count` random requests on new connections, and resolves when those close.
    * Requests from nodes that are currently partitioned away are skipped.
    */
   async replay(count: number): Promise<void> {
@@ -59,7 +59,11 @@ export class Replayer {
       this.replayed.push(path);
       this.oldestMs = Math.max(this.oldestMs, performance.now() - at);
     }
-    await sendAll(this.#proxy.target, Buffer.concat(chosen.map(({ bytes }) => bytes)));
+    // A stream takes over its connection, so no other request can follow it.
+    const isStream = ({ path }: Recorded) => path === PEER_CALLS.messages.path;
+    const posts = Buffer.concat(chosen.filter((one) => !isStream(one)).map(({ bytes }) => bytes));
+    const connections = [posts, ...chosen.filter(isStream).map(({ bytes }) => bytes)];
+    await Promise.all(connections.map((bytes) => sendAll(this.#proxy.target, bytes)));
   }
 
   /** Once the buffer is full, each new request replaces a random one, so a few get very old. */

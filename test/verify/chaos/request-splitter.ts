@@ -1,7 +1,7 @@
 /** Splits the bytes of a peer connection into complete HTTP requests. */
-import { FrameReader } from "../../../src/net/peer/wire/frames.ts";
+import { FrameReader, writeFrame } from "../../../src/net/peer/wire/frames.ts";
 import { ALL_CALLS } from "../../../src/net/peer/wire/peer-calls.ts";
-import { MEDIA_TYPE, STREAM_PATH } from "../../../src/net/peer/wire/protocol.ts";
+import { MEDIA_TYPE, MESSAGES_FRAME, STREAM_PATH } from "../../../src/net/peer/wire/protocol.ts";
 
 /** One request as it was sent. */
 export interface RawRequest {
@@ -15,8 +15,8 @@ const END_OF_HEAD = "\r\n\r\n";
 
 /**
  * Takes chunks in order, and calls `onRequest` for each complete request. Bodies need a
- * content-length, which peer requests have. Each frame of an upgraded stream is converted to the
- * equivalent POST.
+ * content-length, which peer requests have. A call on an upgraded stream is converted to the
+ * equivalent POST, and Raft messages to a stream of their own.
  */
 export class RequestSplitter {
   readonly #onRequest: (request: RawRequest) => void;
@@ -24,6 +24,8 @@ export class RequestSplitter {
   /** Set once the connection is upgraded to a stream. */
   #stream: {
     readonly frames: FrameReader;
+    /** The request that has opened the stream. */
+    readonly opening: Buffer;
     readonly identity: string;
     readonly from: string;
   } | null = null;
@@ -50,7 +52,8 @@ export class RequestSplitter {
     const [, from = ""] = /^quorate-from: (\S+)/im.exec(head) ?? [];
     if (path === STREAM_PATH) {
       const identity = head.split("\r\n").filter((line) => /^(host|quorate-[a-z-]+):/i.test(line));
-      this.#stream = { frames: new FrameReader(), identity: identity.join("\r\n"), from };
+      const opening = Buffer.from(this.#pending.subarray(0, end));
+      this.#stream = { frames: new FrameReader(), opening, identity: identity.join("\r\n"), from };
       this.#takeFrames(this.#pending.subarray(end));
       return false;
     }
@@ -62,8 +65,15 @@ export class RequestSplitter {
 
   #takeFrames(chunk: Buffer): void {
     if (this.#stream === null) return;
-    const { frames, identity, from } = this.#stream;
+    const { frames, opening, identity, from } = this.#stream;
     for (const { kind, body } of frames.read(chunk)) {
+      if (kind === MESSAGES_FRAME) {
+        const parts = [opening];
+        const socket = { write: (part) => parts.push(part), cork() {}, uncork() {} };
+        writeFrame(socket, { kind, id: 0, body });
+        this.#onRequest({ path: STREAM_PATH, from, bytes: Buffer.concat(parts) });
+        continue;
+      }
       const path = ALL_CALLS.find(([, { frame }]) => frame === kind)?.[1].path;
       if (path === undefined) continue;
       const about = `content-type: ${MEDIA_TYPE}\r\ncontent-length: ${body.length}`;

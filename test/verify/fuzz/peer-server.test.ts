@@ -8,7 +8,7 @@ import { assert } from "../../../src/lib/assert.ts";
 import { Prng } from "../../support/prng.ts";
 import { identityHeaders } from "../../../src/net/peer/wire/identity.ts";
 import { ALL_CALLS } from "../../../src/net/peer/wire/peer-calls.ts";
-import { MEDIA_TYPE, STREAM_PATH } from "../../../src/net/peer/wire/protocol.ts";
+import { MEDIA_TYPE } from "../../../src/net/peer/wire/protocol.ts";
 import { closed } from "../../support/until.ts";
 import { n1, n2 } from "../../net/peer/arbitrary.ts";
 import { identityOf, Lab, type RunningServer } from "../../net/peer/peers.ts";
@@ -16,18 +16,15 @@ import { sized } from "../../support/sized.ts";
 import { Mutator } from "./mutator.ts";
 import { peerTargets } from "./peer-targets.ts";
 import { assertPrototypesAreClean, LeakDetector } from "./runner.ts";
-import { assertSafeNumbers } from "./target.ts";
 
 const SEED = process.env["FUZZ_SEED"] ?? "ci";
-const KNOWN: ReadonlySet<number> = new Set([
-  200, 204, 400, 403, 404, 408, 409, 412, 413, 415, 426, 431,
-]);
+const KNOWN: ReadonlySet<number> = new Set([200, 400, 403, 404, 408, 409, 412, 413, 415, 426, 431]);
 const SOCKETS = 8;
 
 const lab = new Lab();
 let server: RunningServer;
-const validPaths = [STREAM_PATH, ...ALL_CALLS.map(([, { path }]) => path)];
-const paths = [...validPaths, "/raft/v1/", "/", "//raft/v1/messages", "/raft/v2/hello"];
+const validPaths = ALL_CALLS.map(([, { path }]) => path);
+const paths = [...validPaths, "/raft/v1/", "/", "//raft/v1/forward", "/raft/v2/hello"];
 const bodies = new Map(
   ALL_CALLS.map(([name, { path }]) => {
     return [path, peerTargets.find((target) => target.name === `${name} request`)];
@@ -63,14 +60,6 @@ function randomPeerRequest(mutator: Mutator): { readonly path: string; readonly 
   return { path, body: target.next(mutator) };
 }
 
-function checkReceived(): void {
-  for (const message of server.received) {
-    assert(message.to === n2 && /^n\d$|^2$/.test(message.from), "a forged sender was accepted");
-    assertSafeNumbers(message);
-  }
-  server.received.length = 0;
-}
-
 async function sendRequests(total: number): Promise<void> {
   const mutator = new Mutator(new Prng(`${SEED}/peer`));
   const heap = new LeakDetector();
@@ -89,12 +78,11 @@ async function sendRequests(total: number): Promise<void> {
       assert(KNOWN.has(statusCode), () => `${statusCode} at ${url}: ${payload.toString("hex")}`);
       counts.set(statusCode, (counts.get(statusCode) ?? 0) + 1);
     }
-    checkReceived();
     assertPrototypesAreClean();
     heap.tick();
   }
   heap.end();
-  for (const status of [200, 204, 400, 404, 412]) expect(counts.get(status)).toBeGreaterThan(0);
+  for (const status of [200, 400, 404, 412]) expect(counts.get(status)).toBeGreaterThan(0);
 }
 
 function rawRequest(mutator: Mutator): Uint8Array {
@@ -139,7 +127,6 @@ async function sendBytes(total: number): Promise<void> {
   };
   await Promise.all(Array.from({ length: SOCKETS }, client));
   heap.end();
-  checkReceived();
   assertPrototypesAreClean();
   expect(responses).toBeGreaterThan(connections / 2);
   const { transport } = lab.transport();
@@ -147,7 +134,6 @@ async function sendBytes(total: number): Promise<void> {
   expect((await transport.calls.hello(n2, null, 60_000)).name).toBe(n2);
 }
 
-test("mutated peer requests get known statuses, and only valid messages are delivered", () =>
-  sendRequests(sized(800, 12_000)));
+test("mutated peer requests get known statuses", () => sendRequests(sized(800, 12_000)));
 test("the peer listener survives malformed HTTP on concurrent connections", () =>
   sendBytes(sized(150, 4_000)));

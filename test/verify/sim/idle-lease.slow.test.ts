@@ -4,19 +4,16 @@ import { Prng } from "../../support/prng.ts";
 import { sized } from "../../support/sized.ts";
 import { FAULTS, IdleLease } from "./idle-lease.ts";
 
-describe.each([
-  ["one release", false],
-  ["mixed releases", true],
-])("with %s, an idle lease ends on time", (_, isMixed) => {
-  test.each(isMixed ? sized(["killed leader"], FAULTS) : FAULTS)("after: %s", async (fault) => {
+describe("an idle lease ends on time", () => {
+  test.each(FAULTS)("after: %s", async (fault) => {
     const faults = fault.includes("followers") ? [fault, fault, fault] : [fault];
-    await expect(new IdleLease(fault).run(faults, isMixed)).resolves.toBeUndefined();
+    await expect(new IdleLease(fault).run(faults)).resolves.toBeUndefined();
   });
 
   const seeds = Array.from({ length: sized(1, 30) }, (_, at) => `lease-${at}`);
   test.each(seeds)("after random faults (seed %s)", async (seed) => {
     const random = new Prng(seed);
     const faults = Array.from({ length: 4 }, () => random.pick(FAULTS));
-    await expect(new IdleLease(seed).run(faults, isMixed)).resolves.toBeUndefined();
+    await expect(new IdleLease(seed).run(faults)).resolves.toBeUndefined();
   });
 });

@@ -4,7 +4,7 @@
  * - the lease never ends early;
  * - each fault extends it by no more than the manual says;
  * - every node reports its remaining time;
- * - it causes one entry a minute, unless a member runs an earlier release.
+ * - it causes one entry a minute.
  */
 import { assert, must } from "../../../src/lib/assert.ts";
 import { ELECTION_MS } from "./options.ts";
@@ -15,6 +15,8 @@ const MINUTE_MS = 60_000;
 const STEP_MS = 20;
 /** How long the leader may take to expire a lease. */
 const EXPIRY_MS = 200;
+/** How old the time that the followers know may be. */
+const LAG_MS = 120;
 const QUIET_MS_MAX = 15_000;
 
 export const FAULTS = [
@@ -33,14 +35,10 @@ type Fault = (typeof FAULTS)[number];
 export class IdleLease extends ReliableCluster {
   /** The extension that the faults so far may have caused. */
   #allowedMs = EXPIRY_MS;
-  /** How old the time that the followers know may be. */
-  #lagMs = 0;
 
   /** Rejects if a property does not hold. */
-  async run(faults: readonly Fault[], isMixed: boolean): Promise<void> {
-    const { random, events, nodes } = this;
-    if (isMixed) this.network.oldNodes.add(random.pick(nodes).id);
-    this.#lagMs = isMixed ? 600 : 120;
+  async run(faults: readonly Fault[]): Promise<void> {
+    const { events, nodes } = this;
     for (const node of nodes) node.start();
     await this.runFor(10 * ELECTION_MS);
     const restMs = faults.includes("restart of all nodes") ? 1.5 * MINUTE_MS : 0;
@@ -56,7 +54,7 @@ export class IdleLease extends ReliableCluster {
       await this.#heal();
       for (const { id, life } of nodes) {
         const leftMs = life.store.leases.get(1).deadline - life.node.clusterTime();
-        this.#checkExtension(`${id} after ${fault}`, events.now + leftMs - endsAt, this.#lagMs);
+        this.#checkExtension(`${id} after ${fault}`, events.now + leftMs - endsAt, LAG_MS);
       }
     }
     const hasEnded = () => nodes.some(({ life }) => life.store.leases.get(1) === null);
@@ -80,7 +78,7 @@ export class IdleLease extends ReliableCluster {
     await this.runFor(ms);
     const count = log.lastIndex - before;
     const isQuiet = count <= Math.ceil(ms / MINUTE_MS);
-    assert(isQuiet || this.network.oldNodes.size > 0, `${count} entries in ${ms} idle ms`);
+    assert(isQuiet, `${count} entries in ${ms} idle ms`);
   }
 
   async #inject(fault: Fault): Promise<void> {
@@ -120,7 +118,7 @@ export class IdleLease extends ReliableCluster {
       case "restart of all nodes":
         for (const node of nodes) node.stop("power");
         for (const node of nodes) node.start();
-        if (this.network.oldNodes.size === 0) this.#allowedMs += MINUTE_MS;
+        this.#allowedMs += MINUTE_MS;
         return this.#failOver(null);
       case "killed leader":
       case "killed leader and isolated followers":
@@ -138,7 +136,7 @@ export class IdleLease extends ReliableCluster {
     const start = this.events.now;
     const others = this.nodes.filter((node) => node !== old);
     await this.runUntil("an election", 20 * ELECTION_MS, () => leaderOf(others) !== null);
-    this.#allowedMs += this.events.now - start + this.#lagMs;
+    this.#allowedMs += this.events.now - start + LAG_MS;
   }
 
   #isolate(some: readonly SimNode[]): void {

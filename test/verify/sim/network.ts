@@ -67,11 +67,9 @@ export class SimNetwork {
   private readonly receivers = new Map<NodeId, Receiver>();
   /** The number of machines that have used each name. */
   private readonly machines = new Map<NodeId, number>();
-  /** The nodes that neither send nor read cluster time in messages, as before 0.7.0. */
-  readonly oldNodes = new Set<NodeId>();
   /** If set, bandwidth and fixed delays replace the random delays, losses and duplicates. */
   links: SimLinks | null = null;
-  /** If false, leaders learn nothing of congested links, as before 0.11.0. */
+  /** If false, leaders learn nothing of congested links. */
   reportsCongestion = true;
   private cut = new Set<string>();
   /** The time until which each stalled link delays its messages. */
@@ -163,9 +161,7 @@ export class SimNetwork {
   private send(source: Source, to: NodeId, messages: readonly Message[]): void {
     if (!this.receivers.has(to)) this.events.after(1, () => source.unreachable(to));
     const presented = source.presents();
-    const isOld = this.oldNodes.has(source.id) || this.oldNodes.has(to);
-    for (const sent of messages) {
-      const message = isOld ? { ...sent, time: undefined } : sent;
+    for (const message of messages) {
       const arrive = (receiver: Receiver) => receiver.receive(message, presented);
       const bytes = messageBytes(message);
       this.deliver(source.id, to, arrive, { payload: { bytes, lane: "main" } });

@@ -23,6 +23,7 @@ import {
 import { type Headroom, HEADROOM_CHECK_INTERVAL_MS } from "../../../src/core/storage/headroom.ts";
 import { type Scrub, SCRUB_STEP_MS } from "../../../src/core/storage/scrub.ts";
 import type { Wal } from "../../../src/core/storage/wal.ts";
+import { baseFormatRaiser } from "../../../src/service/cluster/format-upgrade.ts";
 import { wallClockLogger } from "../../../src/service/cluster/wall-clock.ts";
 import type { Sender } from "../../../src/net/peer/wire/identity.ts";
 import { type DiskAge, DiskCopies } from "./disk-copies.ts";
@@ -196,6 +197,9 @@ export class SimNode {
       unreachable: (peer) =>
         this.run(generation, () => this.life?.node.enqueue({ type: "unreachable", peer })),
     });
+    // Without a service, the log has only the commands of the test.
+    const raiseToBaseFormat = deps.onStart && baseFormatRaiser(store);
+    const logWallClock = deps.wallClock && wallClockLogger(() => deps.wallClock(this));
     const options = {
       raft: {
         ...raftOptions(deps.options),
@@ -219,7 +223,10 @@ export class SimNode {
       runtime: this.clock.runtime((action) => this.run(generation, action)),
       transport: this.watched(transport),
       machine: store,
-      beforeProposal: deps.wallClock && wallClockLogger(store, () => deps.wallClock(this)),
+      beforeProposal: (raft, now) => {
+        raiseToBaseFormat?.(raft, now);
+        logWallClock?.(raft, now);
+      },
       onConfiguration: () => {},
       onSlowLeader: ({ cause, successor }) => {
         if (successor !== null) this.trace(`${this.id} slow ${cause}, hands over to ${successor}`);

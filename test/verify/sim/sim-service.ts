@@ -18,13 +18,13 @@ import {
   acceptRead,
   type LeaderNode,
 } from "../../../src/service/cluster/leader-rpc.ts";
-import { type NodeReport, QUARANTINED } from "../../../src/net/peer/wire/report-codec.ts";
+import { sharedSettingsFor } from "../../support/shared-settings.ts";
+import type { NodeReport } from "../../../src/net/peer/wire/report-codec.ts";
 import { DivergenceCheck } from "../../../src/service/cluster/divergence.ts";
 import type { ConsistencyCheck } from "../../../src/service/cluster/consistency-check.ts";
 import { KvService, type KvServiceDeps, type ServedNode } from "../../../src/service/kv-service.ts";
 import { LeaderWatch } from "../../../src/service/cluster/leader-watch.ts";
-import { NO_CAPABILITIES } from "../../../src/net/peer/wire/capabilities.ts";
-import { PEER_CALLS, type PeerCalls } from "../../../src/net/peer/wire/peer-calls.ts";
+import { type PeerCalls } from "../../../src/net/peer/wire/peer-calls.ts";
 import { PeerCallError } from "../../../src/net/peer/sending/peer-link.ts";
 import { STREAMED_CALL_BYTES_MAX } from "../../../src/net/peer/wire/protocol.ts";
 import { timeoutsFor } from "../../../src/lib/timeouts.ts";
@@ -100,7 +100,7 @@ export class SimServices {
       peerUrlOf: () => null,
       scrubStatus: () => life.scrub.counters(),
       capacity: () => this.deps.capacity(life),
-      supports: () => this.deps.network.oldNodes.size === 0,
+      sharedSettings: () => sharedSettingsFor(this.deps.capacity(life).bytes),
       formatOf: () => FORMAT,
       wallClock: this.deps.wallClock && (() => this.deps.wallClock(node)),
       audit: null,
@@ -207,7 +207,7 @@ export class SimServices {
   private callsOf(
     node: SimNode,
     generation: number,
-  ): KvServiceDeps["calls"] & Pick<PeerCalls, "digest" | "report"> {
+  ): KvServiceDeps["calls"] & Pick<PeerCalls, "digest"> {
     const call = <Reply>(
       peer: NodeId,
       timeoutMs: number,
@@ -236,21 +236,19 @@ export class SimServices {
       digest: (peer, request, timeoutMs) =>
         call(peer, timeoutMs, (_asked, consistencyCheck) => consistencyCheck.respond(request)),
       report: (peer, _request, timeoutMs) =>
-        call(peer, timeoutMs, async (_asked, { isCorrupt }) => {
-          return { trouble: isCorrupt ? QUARANTINED : null } as NodeReport;
+        call(peer, timeoutMs, async () => {
+          const { memberSettings } = this.serviceOf(this.nodes.get(peer));
+          return { settings: memberSettings.own } as NodeReport;
         }),
     };
   }
 
   /** Checks each read index directly, because a client rarely reads the key that it misses. */
   private readIndexHandler(from: NodeId, to: NodeId, request: ReadIndexRequest) {
-    const { oldNodes } = this.deps.network;
-    const isOld = oldNodes.has(from) || oldNodes.has(to);
-    const sent = isOld ? PEER_CALLS.readIndex.adapt(request, NO_CAPABILITIES) : request;
     const commits = [...this.nodes.values()].map(({ life }) => life?.raft.core.log.committed ?? 0);
     const committed = Math.max(...commits);
     return async (asked: LeaderNode) => {
-      const reply = await acceptRead(asked, from, sent);
+      const reply = await acceptRead(asked, from, request);
       if (reply.type === "confirmed" && reply.index < committed)
         this.staleRead ??= `${to} gave ${from} index ${reply.index}, which misses ${committed}`;
       return reply;

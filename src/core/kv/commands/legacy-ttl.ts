@@ -1,4 +1,4 @@
-/** Converts puts with a TTL to lease kind 3, because the first release cannot read kind 4. */
+/** Converts puts with a TTL to lease kind 3, so that a retry matches an attempt in format 1. */
 import type { Command, PlainCommand } from "./command.ts";
 import type { LeaseChoice, Operation, Txn } from "./operation.ts";
 

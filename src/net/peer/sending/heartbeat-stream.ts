@@ -126,13 +126,9 @@ export class HeartbeatStream {
     this.#stream?.close();
     try {
       const { socket } = await link.upgrade(this.#connection, timeoutMs);
-      if (socket !== null) {
-        const onLost = (): void => {};
-        const options = { timeoutMs, reportsProgress: false, roundTrips: null, onLost };
-        this.#stream = new PeerStream({ ...options, socket });
-        this.#main = main;
-        this.#sentAt = performance.now();
-      }
+      this.#stream = new PeerStream({ socket, timeoutMs, roundTrips: null, onLost: () => {} });
+      this.#main = main;
+      this.#sentAt = performance.now();
     } catch (error) {
       if (!(error instanceof PeerCallError)) throw error;
     }

@@ -29,7 +29,6 @@ import { timeoutsFor } from "../../../lib/timeouts.ts";
 import type { Message } from "../../../core/raft/message.ts";
 import type { LinkBacklog, RaftOptions } from "../../../core/raft/options.ts";
 import type { NodeId } from "../../../core/raft/types.ts";
-import type { Capability } from "../wire/capabilities.ts";
 import type { OvertakingLimits } from "./heartbeat-stream.ts";
 import type { Identity, KnownPeer, RefusalCode } from "../wire/identity.ts";
 import { MessageSender, type MessageStats } from "./message-sender.ts";
@@ -41,6 +40,7 @@ import {
   MESSAGES_COUNT_MAX,
   SNAPSHOT_CHUNK_BYTES_MAX,
 } from "../wire/protocol.ts";
+import type { PeerRelease } from "../wire/release.ts";
 import { type OutgoingSnapshot, type ReadAt, SnapshotStream } from "./snapshot-stream.ts";
 
 export interface TransportOptions {
@@ -213,9 +213,9 @@ export class HttpTransport {
     return this.#peers.get(peer)?.link.format ?? null;
   }
 
-  /** Whether the peer announced this capability when it last accepted a stream. */
-  supports(peer: NodeId, capability: Capability): boolean {
-    return this.#peers.get(peer)?.link.capabilities.has(capability) ?? false;
+  /** Asks the peer's current process for its release. Resolves to null if that fails. */
+  async probeRelease(id: NodeId): Promise<PeerRelease | null> {
+    return (await this.#peers.get(id)?.link.probeRelease()) ?? null;
   }
 
   stats(): ReadonlyMap<NodeId, PeerStats> {

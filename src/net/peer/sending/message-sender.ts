@@ -1,6 +1,6 @@
 /**
  * Sends Raft messages to one peer over a stream. A slow or unreachable peer costs one bounded
- * outbox. Peers of version 0.1 have no streams, and get sequential POST requests.
+ * outbox.
  */
 import type { Dispatcher } from "undici";
 import type { Message } from "../../../core/raft/message.ts";
@@ -9,9 +9,8 @@ import { Backoff, type BackoffOptions } from "./backoff.ts";
 import { encodeMessages } from "../wire/codec.ts";
 import { HeartbeatStream, type OvertakingLimits } from "./heartbeat-stream.ts";
 import { Outbox, type OutboxLimits } from "./outbox.ts";
-import { PEER_CALLS } from "../wire/peer-calls.ts";
 import { PeerCallError, type PeerLink } from "./peer-link.ts";
-import { type PeerStream, transferTimeoutMs } from "./peer-stream.ts";
+import type { PeerStream } from "./peer-stream.ts";
 
 export interface MessageSenderOptions {
   readonly link: PeerLink;
@@ -48,8 +47,6 @@ export class MessageSender {
   readonly #closing = new AbortController();
   #isClosed = false;
   #isDraining = false;
-  /** Whether the peer turned out not to support streams. */
-  #lacksStreams = false;
   #batches = 0;
   #messages = 0;
   #bytes = 0;
@@ -129,17 +126,8 @@ export class MessageSender {
     return batch;
   }
 
-  /** Call it only once the connection is open: the peer may have restarted with another release. */
   #encode(batch: readonly Message[]): Uint8Array {
-    const { capabilities } = this.#options.link;
-    let known = capabilities.has("resignation")
-      ? batch
-      : batch
-          .filter(({ type }) => type !== "resigned")
-          .map((m) => ({ ...m, isCongested: undefined }));
-    if (!capabilities.has("leasePromise")) known = known.map((m) => ({ ...m, promise: undefined }));
-    const readsTimes = capabilities.has("clusterTime");
-    const body = encodeMessages(readsTimes ? known : known.map((m) => ({ ...m, time: undefined })));
+    const body = encodeMessages(batch);
     this.#bytes += body.length;
     return body;
   }
@@ -179,21 +167,12 @@ export class MessageSender {
       this.#outbox.dropAppends();
       this.#onLost();
     };
-    const stream = this.#lacksStreams
-      ? null
-      : await link.stream(this.#connection, { timeoutMs, onLost });
-    const body = this.#encode(batch);
-    if (stream !== null) return stream.send(body) ?? undefined;
-    this.#lacksStreams = true;
-    const requestTimeoutMs = transferTimeoutMs(timeoutMs, body.length);
-    const { path } = PEER_CALLS.messages;
-    await link.post(this.#connection, { path, body, timeoutMs: requestTimeoutMs });
+    const stream = await link.stream(this.#connection, { timeoutMs, onLost });
+    await stream.send(this.#encode(batch));
   }
 
   #onLost(): void {
     if (this.#isClosed) return;
-    // Try a stream again next time, because the peer may restart with a newer version.
-    this.#lacksStreams = false;
     this.#failures += 1;
     this.#options.onUnreachable();
   }

@@ -1,11 +1,11 @@
 /** The link to one peer: its address, its connections, and its latest rejection of this node. */
+import type { Duplex } from "node:stream";
 import { type buildConnector, Client, Pool, type Dispatcher } from "undici";
 import { assert } from "../../../lib/assert.ts";
 import { MalformedError } from "../../../lib/bytes.ts";
 import { Histogram } from "../../../lib/histogram.ts";
 import { printable } from "../../../lib/text.ts";
 import type { NodeId } from "../../../core/raft/types.ts";
-import { type Capabilities, NO_CAPABILITIES, parseCapabilities } from "../wire/capabilities.ts";
 import {
   areSeparate,
   drawnIdIn,
@@ -29,6 +29,7 @@ import {
   STREAMED_CALL_BYTES_MAX,
   WANTS_PROGRESS,
 } from "../wire/protocol.ts";
+import { OLDER_RELEASE_TEXT, type PeerRelease, releaseOfResponse } from "../wire/release.ts";
 
 /** A request to a peer has failed. */
 export class PeerCallError extends Error {
@@ -41,15 +42,18 @@ export class PeerCallError extends Error {
   readonly sent: boolean;
   /** Why the peer rejected this node; null if the request failed for another reason. */
   readonly refusal: RefusalCode | null;
-  /** Whether the peer runs an older version that lacks this call. */
-  readonly isUnknownPath: boolean;
 
   constructor(peer: NodeId, text: string, about: PeerCallOutcome) {
     super(`${peer}: ${text}`, { cause: about.cause });
     this.peer = peer;
     this.sent = about.sent;
     this.refusal = about.refusal ?? null;
-    this.isUnknownPath = about.isUnknownPath ?? false;
+  }
+}
+
+class OlderReleaseError extends PeerCallError {
+  constructor(peer: NodeId) {
+    super(peer, OLDER_RELEASE_TEXT, { sent: false, refusal: "PROTOCOL_MISMATCH" });
   }
 }
 
@@ -62,7 +66,6 @@ export function asCallError(error: unknown): PeerCallError {
 interface PeerCallOutcome {
   readonly sent: boolean;
   readonly refusal?: RefusalCode;
-  readonly isUnknownPath?: boolean;
   readonly cause?: Error;
 }
 
@@ -93,6 +96,10 @@ export interface PeerRequest<Request, Reply> {
   readonly timeoutMs: number;
 }
 
+interface UpgradeReply extends Pick<PostReply, "headers"> {
+  readonly socket: Duplex;
+}
+
 /** The length limit for a peer's rejection text. It fits a sentence with two node names. */
 const REFUSAL_CHARS_MAX = 400;
 
@@ -110,7 +117,8 @@ export class PeerLink {
   readonly #options: PeerLinkOptions;
   readonly #connections = new Set<Dispatcher>();
   #stream: PeerStream | null = null;
-  #capabilities: Capabilities = NO_CAPABILITIES;
+  /** The release that has responded to the latest request for a stream. */
+  #release: PeerRelease | null = null;
   /** The identity that this node had when the stream was opened. */
   #streamIdentity: Pick<Identity, "incarnation" | "since"> | null = null;
   /** The drawn id that the peer had when the stream was opened. */
@@ -132,11 +140,6 @@ export class PeerLink {
   /** The newest format that the peer can read, from its last response; null before any response. */
   get format(): number | null {
     return this.#format;
-  }
-
-  /** What the peer announced when it accepted the latest stream. */
-  get capabilities(): Capabilities {
-    return this.#capabilities;
   }
 
   /**
@@ -183,32 +186,50 @@ export class PeerLink {
   }
 
   /**
-   * Returns the open stream or opens one. Resolves to null if the peer has version 0.1, which lacks
-   * streams. Rejects with PeerCallError. `onLost` is called if the stream closes unexpectedly.
+   * Returns the open stream or opens one. Rejects with PeerCallError. `onLost` is called if the
+   * stream closes unexpectedly.
    */
   async stream(
     connection: Dispatcher,
     { timeoutMs, onLost }: { readonly timeoutMs: number; readonly onLost: () => void },
-  ): Promise<PeerStream | null> {
+  ): Promise<PeerStream> {
     if (this.openStream !== null) return this.openStream;
     const { incarnation, since } = this.#options.self;
     this.#stream?.close();
     const { socket, headers: granted } = await this.upgrade(connection, timeoutMs);
-    this.#capabilities = parseCapabilities(granted);
-    if (socket === null) return null;
-    const reportsProgress = this.#capabilities.has("progress");
-    const { roundTrips } = this;
-    this.#stream = new PeerStream({ socket, timeoutMs, reportsProgress, roundTrips, onLost });
+    this.#stream = new PeerStream({ socket, timeoutMs, roundTrips: this.roundTrips, onLost });
     this.#streamIdentity = { incarnation, since };
     this.#streamPeer = { drawnId: drawnIdIn(granted) };
     return this.#stream;
   }
 
-  /** Asks the peer to accept a stream. Rejects with PeerCallError. */
-  upgrade(connection: Dispatcher, timeoutMs: number): Promise<PostReply> {
-    return this.#send(STREAM_PATH, (headers) =>
-      upgrade(connection, { path: STREAM_PATH, headers, protocol: STREAM_PROTOCOL, timeoutMs }),
-    );
+  /** Asks the peer to accept a stream. Rejects with PeerCallError, also for an older release. */
+  async upgrade(connection: Dispatcher, timeoutMs: number): Promise<UpgradeReply> {
+    const { socket, headers } = await this.#send(STREAM_PATH, (identity) => {
+      const request = { path: STREAM_PATH, protocol: STREAM_PROTOCOL, timeoutMs };
+      return upgrade(connection, { ...request, headers: identity });
+    });
+    const before = this.#release;
+    this.#release = releaseOfResponse(headers);
+    if (socket !== null && this.#release !== "older") return { socket, headers };
+    socket?.destroy();
+    if (before !== "older")
+      this.#reportRefusal({ code: "PROTOCOL_MISMATCH", text: OLDER_RELEASE_TEXT });
+    throw new OlderReleaseError(this.peer);
+  }
+
+  /** Resolves to the release of the peer's current process, or to null if there is no response. */
+  async probeRelease(): Promise<PeerRelease | null> {
+    const connection = this.connect(1);
+    try {
+      const { socket } = await this.upgrade(connection, this.#options.connectTimeoutMs);
+      socket.destroy();
+      return this.#release;
+    } catch (error) {
+      return asCallError(error) instanceof OlderReleaseError ? "older" : null;
+    } finally {
+      await this.disconnect(connection);
+    }
   }
 
   /** Resolves to the reply. Rejects with PeerCallError. */
@@ -218,9 +239,9 @@ export class PeerLink {
   ): Promise<Reply> {
     const { path, frame, outlastsBacklog = false } = call;
     const stream = this.#stream;
-    // Without an open stream, the peer may have restarted with an older release.
-    const capabilities = stream?.isClosed === false ? this.#capabilities : NO_CAPABILITIES;
-    const body = call.request.encode(call.adapt?.(request, capabilities) ?? request);
+    // Only a leader and its followers use such calls, and they keep asking for a stream.
+    if (frame !== undefined && this.#release === "older") throw new OlderReleaseError(this.peer);
+    const body = call.request.encode(request);
     const isSmall = frame !== undefined && body.length <= STREAMED_CALL_BYTES_MAX;
     const response = await (isSmall && stream?.isClosed === false
       ? stream
@@ -275,8 +296,8 @@ export class PeerLink {
     };
     const reply = await send(identity).catch((cause) => this.#fail(cause));
     this.#wasRejected = reply.status >= 300;
-    const isOld = path === STREAM_PATH && reply.status === 404;
-    if (reply.status < 300 || isOld) {
+    // The caller reports a server without streams, such as 0.1.0 or a client port.
+    if (reply.status < 300 || (path === STREAM_PATH && reply.status === 404)) {
       this.#format = parseFormatHeader(reply.headers);
       // A peer may accept hello calls while it still rejects all other requests.
       if (path !== PEER_CALLS.hello.path) this.#refusal = null;
@@ -285,8 +306,7 @@ export class PeerLink {
     const refusal = refusalIn(reply);
     if (refusal === null) {
       const sent = reply.status < 400 || reply.status >= 500;
-      const isUnknownPath = reply.status === 404;
-      throw new PeerCallError(this.peer, `responded with ${reply.status}`, { sent, isUnknownPath });
+      throw new PeerCallError(this.peer, `responded with ${reply.status}`, { sent });
     }
     // The identity may have changed since the request was sent.
     const isCurrent = self.incarnation === incarnation && self.since === since;

@@ -36,8 +36,6 @@ export interface PeerStreamOptions {
   readonly socket: Duplex;
   /** How long the peer may make no progress. See `transferTimeoutMs`. */
   readonly timeoutMs: number;
-  /** Whether the peer has the capability `progress`. */
-  readonly reportsProgress: boolean;
   /** Records the round-trip time of each ping. */
   readonly roundTrips: Histogram | null;
   /** Called once, when the stream is closed by anything but `close`: messages may be lost. */
@@ -68,9 +66,9 @@ const EMPTY = new Uint8Array(0);
 
 /**
  * How long a peer may be silent while this many bytes are on their way. TCP pauses after losses on
- * a full link, and a release before 0.10.0 is silent until it has read everything.
+ * a full link.
  */
-export function transferTimeoutMs(timeoutMs: number, bytes: number): number {
+function transferTimeoutMs(timeoutMs: number, bytes: number): number {
   return timeoutMs + Math.ceil(bytes / BYTES_PER_MS);
 }
 
@@ -162,8 +160,8 @@ export class PeerStream {
 
   /** Closes the stream unless the peer responds in time. */
   async ping(): Promise<void> {
-    const { reportsProgress, roundTrips, socket } = this.#options;
-    const bytes = reportsProgress ? Math.min(this.unreadBytes, WINDOW_BYTES) : this.unreadBytes;
+    const { roundTrips, socket } = this.#options;
+    const bytes = Math.min(this.unreadBytes, WINDOW_BYTES);
     const timeoutMs = transferTimeoutMs(this.#options.timeoutMs, bytes);
     const sentAt = performance.now();
     const response = this.call({ kind: PING, body: EMPTY, timeoutMs, outlastsBacklog: true });

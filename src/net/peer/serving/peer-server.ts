@@ -288,6 +288,7 @@ function isFinal({ code }: Refusal, sender: Sender): boolean {
 
 function addCalls(app: FastifyInstance, deps: PeerRequestDeps): void {
   for (const call of SERVED_CALLS) {
+    if (call.name === "messages") continue;
     app.post(call.path, { bodyLimit: call.bytesMax }, (request, response) => {
       const sender = senderOf(request);
       serveRequest(deps, call, {
@@ -295,7 +296,6 @@ function addCalls(app: FastifyInstance, deps: PeerRequestDeps): void {
         body: bytesOf(request),
         reply(bytes) {
           if (bytes === null) void refuse(response, pendingRefusal(sender));
-          else if (bytes.length === 0) void response.code(204).send();
           else void response.type(MEDIA_TYPE).send(bytes);
         },
         fail: (error) => void fail(response, error),

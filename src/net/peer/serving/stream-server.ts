@@ -5,7 +5,6 @@ import type { FastifyInstance, FastifyRequest } from "fastify";
 import { MalformedError } from "../../../lib/bytes.ts";
 import { ServerResponse } from "node:http";
 import type { NodeId } from "../../../core/raft/types.ts";
-import { CAPABILITY_HEADERS } from "../wire/capabilities.ts";
 import { type Frame, FrameReader, progressBody, writeFrame } from "../wire/frames.ts";
 import {
   type Admission,
@@ -26,6 +25,7 @@ import {
   STREAM_PATH,
   STREAM_PROTOCOL,
 } from "../wire/protocol.ts";
+import { RELEASE_HEADER_LINES } from "../wire/release.ts";
 
 export interface StreamServerOptions extends PeerRequestDeps {
   readonly self: Identity;
@@ -96,7 +96,7 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     reply.raw.detachSocket(socket);
     const { drawnId } = options.self;
     socket.write(
-      `HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\n${CAPABILITY_HEADERS}` +
+      `HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\n${RELEASE_HEADER_LINES}` +
         (drawnId ? `${DRAWN_ID_HEADER}: ${drawnId}\r\n` : "") +
         `upgrade: ${STREAM_PROTOCOL}\r\n${FORMAT_HEADER}: ${options.format}\r\n\r\n`,
     );
@@ -200,7 +200,7 @@ class ServedStream {
     }
     const call = CALLS.get(kind);
     if (call === undefined) throw new MalformedError(`unknown request ${kind}`);
-    // A failed call gets an empty reply, which all versions treat as an unknown outcome. REFUSED
+    // A failed call gets an empty reply, which the sender treats as an unknown outcome. REFUSED
     // would wrongly tell the sender that the request was not applied.
     const fail = (error: Error) => {
       if (error instanceof MalformedError) this.#socket.destroy();

@@ -1,4 +1,4 @@
-/** The requests and replies of peer calls. Other versions read them, so they never change. */
+/** The requests and replies of peer calls. The previous release reads them too. */
 import {
   ByteReader,
   byteString,
@@ -48,7 +48,6 @@ export const forwardReply = tuple(
   variants({ taken: fields({ term, positions: list(position, FORWARD_COUNT_MAX) }), refused }),
 );
 
-/** Only a peer with the capability `readConfirmation` accepts the confirmation. */
 export const readIndexRequest = tuple(
   fields({
     mayLease: bool,
@@ -150,10 +149,7 @@ export const profile = mapped(
   },
 );
 
-/**
- * All change types are encoded with the same fields, and unused fields are empty. `claim`,
- * `describe` and profiles are sent only when all members support them.
- */
+/** All change types are encoded with the same fields, and unused fields are empty. */
 const memberChange = mapped(
   tuple(
     fields({

@@ -9,6 +9,7 @@ import { isPlainName, printable } from "../../../lib/text.ts";
 import { isRecovering } from "../../../core/raft/recovering.ts";
 import { isNodeId, type NodeId } from "../../../core/raft/types.ts";
 import { FORMAT_HEADER, parseFormatHeader, PROTOCOL_VERSION } from "./protocol.ts";
+import { isFromCurrentRelease, NEWER_RELEASE_TEXT, RELEASE_HEADERS } from "./release.ts";
 
 /** A node, as it describes itself to others. */
 export interface Identity {
@@ -30,7 +31,7 @@ export interface Identity {
   readonly epoch: number;
   /** The node's peer URL, which lets a receiver reply before it knows the sender as a member. */
   readonly peerUrl: string;
-  /** The newest command format that the node can read. Version 0.1 omits it from requests. */
+  /** The newest command format that the node can read. */
   readonly format?: number;
 }
 
@@ -42,6 +43,8 @@ export interface Sender extends Omit<Identity, "cluster" | "id"> {
    * that it knows the receiver's incarnation, which only members do.
    */
   readonly knownStart?: number;
+  /** Set if the request names this release. See release.ts. */
+  readonly isCurrentRelease?: true;
 }
 
 /** What a node has saved about the receiver of its request. */
@@ -80,20 +83,21 @@ export interface Refusal {
   readonly text: string;
 }
 
+type MemberVerdict = "yes" | "non-member" | "removed" | "no" | "older" | "in use" | "later";
+export type VersionVerdict = "yes" | "later" | "old release" | "old format";
+
 export interface Admission {
   /**
    * Decides whether to accept the sender's requests. `non-member`: it was never a member.
    * `removed`: it was removed. `no`: its name belongs to another data directory. `older`: its data
    * directory was rolled back. `in use`: the same, and the node with the newer copy is running.
-   * `later`: it should retry. `outdated`: its version cannot read the cluster's data.
+   * `later`: it should retry. `old release`: it is older than the previous release. `old format`:
+   * it cannot read the cluster's data.
    */
-  admit(
-    sender: Sender,
-  ): "yes" | "non-member" | "removed" | "no" | "older" | "in use" | "later" | "outdated";
+  admit(sender: Sender): MemberVerdict | VersionVerdict;
 }
 
 const RECOVERING = "doubt";
-/** Releases before 0.11.0 neither send nor read this header. */
 export const DRAWN_ID_HEADER = "quorate-drawn-id";
 
 type Headers = Readonly<Record<string, string | string[] | undefined>>;
@@ -115,6 +119,7 @@ export function identityHeaders(
     ...(toEpoch !== null && { "quorate-to-life": String(toEpoch) }),
     ...(self.format !== undefined && { [FORMAT_HEADER]: String(self.format) }),
     ...(self.drawnId && { [DRAWN_ID_HEADER]: self.drawnId }),
+    ...RELEASE_HEADERS,
     "quorate-life": String(self.epoch),
     "quorate-protocol": PROTOCOL_VERSION,
     "quorate-cluster": self.cluster,
@@ -127,7 +132,7 @@ export function identityHeaders(
   };
 }
 
-/** The headers from which the receiver derives `knownStart`. Older versions ignore them. */
+/** The headers from which the receiver derives `knownStart`. */
 export function knownPeerHeaders(self: Identity, known: KnownPeer | null): Record<string, string> {
   if (known === null) return {};
   return { "quorate-to-start": String(known.start), "quorate-to-proof": proofOf(self, known) };
@@ -200,8 +205,7 @@ function readSender(headers: Headers): Sender | Refusal {
   const from = header(headers, "quorate-from");
   const incarnation = header(headers, "quorate-incarnation");
   const since = readSince(header(headers, "quorate-since"));
-  // Older versions do not send the start number.
-  const start = readIndex(String(headers["quorate-start"] ?? 0));
+  const start = readIndex(header(headers, "quorate-start"));
   const epoch = readIndex(header(headers, "quorate-life"));
   const peerUrl = header(headers, "quorate-peer-url");
   const isNamed = isNodeId(from) && isPlainName(incarnation);
@@ -211,7 +215,8 @@ function readSender(headers: Headers): Sender | Refusal {
   }
   const format = FORMAT_HEADER in headers && { format: parseFormatHeader(headers) };
   const drawnId = DRAWN_ID_HEADER in headers && { drawnId: drawnIdIn(headers) };
-  return { from, incarnation, since, start, epoch, peerUrl, ...format, ...drawnId };
+  const release = isFromCurrentRelease(headers) && { isCurrentRelease: true as const };
+  return { from, incarnation, since, start, epoch, peerUrl, ...format, ...drawnId, ...release };
 }
 
 /** The drawn id in the headers of a request or a response, or null if there is no valid one. */
@@ -264,8 +269,10 @@ export function checkMember(sender: Sender, admission: Admission): Refusal | nul
       };
     case "later":
       return pendingRefusal(sender);
-    case "outdated":
-      // Older versions log only the refusals whose codes they know.
+    case "old release":
+      // Older releases log only the refusals whose codes they know.
+      return { code: "PROTOCOL_MISMATCH", text: NEWER_RELEASE_TEXT };
+    case "old format":
       return {
         code: "PROTOCOL_MISMATCH",
         text: `has data of a newer version of Quorate than ${from} can read: upgrade ${from}`,

@@ -2,7 +2,6 @@
 import type { ValueOf } from "../../../lib/codec.ts";
 import type { NodeId } from "../../../core/raft/types.ts";
 import * as schemas from "./call-schemas.ts";
-import type { Capabilities } from "./capabilities.ts";
 import { decodeMessages, type Envelope, encodeMessages } from "./codec.ts";
 import type { Sender } from "./identity.ts";
 import {
@@ -10,6 +9,7 @@ import {
   MESSAGES_BODY_BYTES_MAX,
   MESSAGES_FRAME,
   SNAPSHOT_CHUNK_BYTES_MAX,
+  STREAM_PATH,
 } from "./protocol.ts";
 import { renewalReply, renewalRequest } from "./renewal-schemas.ts";
 import { reportReply } from "./report-codec.ts";
@@ -40,8 +40,6 @@ export interface PeerCall<Request = unknown, Reply = unknown> {
     encode(this: void, reply: Reply): Uint8Array;
     decode(this: void, body: Uint8Array): Reply;
   };
-  /** Removes the parts of a request that a peer with these capabilities would reject. */
-  adapt?(request: Request, capabilities: Capabilities): Request;
   /** Whether a POST of this request ends after one request timeout, even while its bytes arrive. */
   mustNotBeLate?(request: Request): boolean;
   /** Whether the reply is valid for this request. */
@@ -57,9 +55,9 @@ const flag = checksummed(schemas.booleanBody);
 const noBody: ChecksummedCodec<void> = { encode: () => new Uint8Array(0), decode: () => {} };
 
 export const PEER_CALLS = {
-  /** Raft messages, in order. */
+  /** Raft messages, in order. They travel only on a stream. */
   messages: call({
-    path: "/raft/v1/messages",
+    path: STREAM_PATH,
     bytesMax: MESSAGES_BODY_BYTES_MAX,
     frame: MESSAGES_FRAME,
     request: { encode: encodeMessages, decode: decodeMessages },
@@ -83,8 +81,6 @@ export const PEER_CALLS = {
     frame: 2,
     request: checksummed(schemas.readIndexRequest),
     reply: checksummed(schemas.readIndexReply),
-    adapt: (request, capabilities) =>
-      capabilities.has("readConfirmation") ? request : { ...request, confirmation: undefined },
   }),
   /** Asks a member for the digests of its state, and sends the majority's earlier ones. */
   digest: call({
@@ -128,17 +124,14 @@ export const PEER_CALLS = {
     request: checksummed(schemas.membershipRequest),
     reply: checksummed(schemas.memberReply),
   }),
-  /** Asks a node for its status. Older versions do not know this call. */
+  /** Asks a node for its status. */
   report: call({
     path: "/raft/v1/report",
     bytesMax: KIB,
     request: nothing,
     reply: checksummed(reportReply),
   }),
-  /**
-   * Asks a member to apply everything committed so far, and returns whether it did. Older versions
-   * lack this call.
-   */
+  /** Asks a member to apply everything committed so far, and returns whether it did. */
   catchUp: call({ path: "/raft/v1/catch-up", bytesMax: KIB, request: nothing, reply: flag }),
   /** Asks to become the member that has the sender's peer URL: see cluster/join-handler.ts. */
   join: call({
@@ -150,7 +143,7 @@ export const PEER_CALLS = {
   }),
   /**
    * Asks for a member's progress in replacing the etcd cluster with this id. The reply is opaque
-   * here (see bootstrap/swap/status.ts), and empty for a non-participant. Older versions lack it.
+   * here (see bootstrap/swap/status.ts), and empty for a non-participant.
    */
   swap: call({
     path: "/raft/v1/swap",
@@ -161,7 +154,7 @@ export const PEER_CALLS = {
   }),
   /**
    * Asks whether the cluster exists that the caller's settings would found under this id: see
-   * bootstrap/founding.ts. Releases before 0.4.0 lack this call.
+   * bootstrap/founding.ts.
    */
   origin: call({
     path: "/raft/v1/origin",
@@ -170,21 +163,21 @@ export const PEER_CALLS = {
     request: checksummed(tuple(text)),
     reply: checksummed(schemas.originReply),
   }),
-  /** Asks a node for its requests of the last minute. Releases before 0.3.0 lack this call. */
+  /** Asks a node for its requests of the last minute. */
   traffic: call({
     path: "/raft/v1/traffic",
     bytesMax: KIB,
     request: checksummed(schemas.trafficRequest),
     reply: checksummed(schemas.trafficReply),
   }),
-  /** Asks a node for its commit index, which needs no quorum. Releases before 0.8.0 lack this. */
+  /** Asks a node for its commit index, which needs no quorum. */
   commitIndex: call({
     path: "/raft/v1/commit-index",
     bytesMax: KIB,
     request: nothing,
     reply: checksummed(tuple(index)),
   }),
-  /** Asks the leader to renew leases and locks. Releases before 0.12.0 lack this call. */
+  /** Asks the leader to renew leases and locks. */
   renew: call({
     path: "/raft/v1/renew",
     bytesMax: 4_096 * KIB, // Includes a user and a lock's name for each renewal.

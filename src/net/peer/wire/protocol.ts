@@ -7,7 +7,7 @@ export const PROTOCOL_VERSION = "1";
 export const MEDIA_TYPE = "application/msgpack";
 
 export const STREAM_PATH = "/raft/v1/stream";
-/** What a connection to STREAM_PATH is upgraded to. Version 0.1 has no streams. */
+/** What a connection to STREAM_PATH is upgraded to. */
 export const STREAM_PROTOCOL = "quorate-frames";
 
 /** The frame kind for Raft messages. peer-calls.ts defines the kinds for calls. */
@@ -17,10 +17,7 @@ export const PING = 255;
 /** The frame kinds of responses: the request was handled, or rejected without being read. */
 export const HANDLED = 0;
 export const REFUSED = 1;
-/**
- * The frame kind that reports how many bytes of the stream the receiver has read. Its id is 0, so
- * releases before 0.10.0 ignore it.
- */
+/** The frame kind that reports how many bytes of the stream the receiver has read. Its id is 0. */
 export const PROGRESS = 2;
 /**
  * A request with this value in its header `TE` gets interim responses while its body arrives. HTTP
@@ -29,10 +26,7 @@ export const PROGRESS = 2;
  */
 export const WANTS_PROGRESS = "quorate-progress";
 
-/**
- * The header with the newest command format that a node can read, sent in requests and responses.
- * Version 0.1 sends it only in responses, and omits it if it reads only format 1.
- */
+/** The header with the newest command format that a node can read, in requests and responses. */
 export const FORMAT_HEADER = "quorate-format";
 
 export function parseFormatHeader(

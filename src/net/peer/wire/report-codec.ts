@@ -8,11 +8,6 @@ import { mapped } from "../../../lib/codec.ts";
 import { isNodeId } from "../../../core/raft/types.ts";
 import { sharedBytes, tuple } from "./wire.ts";
 
-/** The `trouble` of a quarantined node. Every version reports this text, so it never changes. */
-export const QUARANTINED = "its state differs from the majority's";
-/** The `trouble` of a node whose capacity limits the cluster. Other versions compare this text. */
-export const QUOTA_NEARLY_FULL = "its quota for keys is nearly used up";
-
 const number = z.number().nonnegative();
 
 /** A notable event on a node. */
@@ -82,18 +77,16 @@ const nodeReport = z.object({
   watchers: number,
   /** The start time of the latest backup that the node knows of, or null. */
   lastBackup: z.iso.datetime().nullable(),
-  /** See `BackupHealth.continuesFrom`. Releases before 0.8.0 omit it. */
-  archivesFrom: number.nullable().optional(),
-  /** See `BackupHealth.archivedIndex`. Releases up to 0.8.0 omit it. */
-  archivedIndex: number.int().nullable().optional(),
-  /** Releases up to 0.8.0 omit it. */
-  uploadClaim: uploadClaim.nullable().optional(),
+  /** See `BackupHealth.continuesFrom`. */
+  archivesFrom: number.nullable(),
+  /** See `BackupHealth.archivedIndex`. */
+  archivedIndex: number.int().nullable(),
+  uploadClaim: uploadClaim.nullable(),
   /** Newest first. */
   events: z.array(event).readonly(),
-  /** The peer URLs of all members known to the node. Older versions omit it. */
-  members: z.array(member).readonly().default([]),
-  /** Releases before 0.12.0 omit it. */
-  settings: sharedSettings.optional(),
+  /** The peer URLs of all members known to the node. */
+  members: z.array(member).readonly(),
+  settings: sharedSettings,
 });
 
 export type NodeEvent = z.output<typeof event>;

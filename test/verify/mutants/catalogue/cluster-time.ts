@@ -63,18 +63,6 @@ export const clusterTime: readonly Mutation[] = [
     tests: ["test/verify/sim/idle-lease.slow.test.ts"],
   },
   {
-    id: "X8-old-members-get-no-time",
-    breaks: "The leader stops logging the time although a member runs an earlier release.",
-    edits: [
-      {
-        file: "src/service/leases.ts",
-        from: "clusterTime + MIXED_TICK_MS",
-        to: "clusterTime + TICK_MS",
-      },
-    ],
-    tests: ["test/verify/sim/idle-lease.slow.test.ts"],
-  },
-  {
     id: "X8-time-of-any-term",
     breaks: "A new leader continues from the time of a leader whose entries it lacks.",
     edits: [
@@ -97,17 +85,5 @@ export const clusterTime: readonly Mutation[] = [
       },
     ],
     tests: ["test/core/raft/cluster-time.test.ts"],
-  },
-  {
-    id: "X8-time-sent-to-old-release",
-    breaks: "A member of an earlier release gets messages that it cannot read.",
-    edits: [
-      {
-        file: "src/net/peer/sending/peer-link.ts",
-        from: "this.#capabilities = parseCapabilities(granted)",
-        to: "this.#capabilities = new Set([...this.#capabilities, ...parseCapabilities(granted)])",
-      },
-    ],
-    tests: ["test/net/peer/http-transport.test.ts"],
   },
 ];

@@ -5,16 +5,16 @@ const tests = ["test/etcd/api", "test/net/grpc"];
 
 export const etcd: readonly Mutation[] = [
   {
-    id: "I1-new-cluster-refuses-etcd",
-    breaks: "A new cluster refuses large lease ids, as if it had members of an older version.",
+    id: "I1-format-stays-old",
+    breaks: "A leader does not raise the format with its first command.",
     edits: [
       {
-        file: "src/service/kv-service.ts",
-        from: "const isNew = node.status().lastIndex <= foundedAt + 1;",
-        to: "const isNew = node.status().lastIndex < foundedAt + 1;",
+        file: "src/server/assemble.ts",
+        from: "raiseToBaseFormat(raft, now);",
+        to: "",
       },
     ],
-    tests: ["test/integration/start-and-stop.full.test.ts"],
+    tests: ["test/golden/golden.e2e.test.ts"],
   },
   {
     id: "I3-etcd-clients-come-too-early",

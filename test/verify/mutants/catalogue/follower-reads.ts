@@ -112,18 +112,6 @@ export const followerReads: readonly Mutation[] = [
     tests: ["test/service/follower-reads.test.ts"],
   },
   {
-    id: "R17-sent-to-older-release",
-    breaks: "A leader of an older release gets a request that it cannot decode.",
-    edits: [
-      {
-        file: "src/net/peer/sending/peer-link.ts",
-        from: "call.adapt?.(request, capabilities) ?? request",
-        to: "request",
-      },
-    ],
-    tests: ["test/net/peer/http-transport.test.ts"],
-  },
-  {
     id: "R18-confirmation-is-reused",
     breaks: "A request carries a confirmation from before its reads arrived.",
     edits: [

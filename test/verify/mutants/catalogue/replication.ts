@@ -225,7 +225,7 @@ export const replication: readonly Mutation[] = [
   {
     id: "L15-message-without-bound",
     breaks: "All entries that a follower lacks are sent in one message.",
-    edits: [{ file: log, from: "(full || isNewer) && batch", to: "isNewer && batch" }],
+    edits: [{ file: log, from: "full && batch", to: "false && batch" }],
   },
   {
     id: "L18-numbers-beyond-exact",
