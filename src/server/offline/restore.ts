@@ -1,7 +1,6 @@
 /** Creates the data directory for one member of a new cluster from a backup. */
 import { join, relative } from "node:path";
 import { encodeCommand } from "../../core/kv/commands/command.ts";
-import { downgradedChunks } from "../../core/kv/snapshot/downgrade.ts";
 import { relativesOf, type Timeline } from "../../backup/layout/timelines.ts";
 import { flagOf, identitiesOf } from "../../backup/reading/decryption.ts";
 import { IDENTITY_FILE, readIdentity } from "../../core/driver/identity.ts";
@@ -138,14 +137,10 @@ export async function writeRestored(
   const { file, meta: backedUp, store, time } = content;
   const { name, peerUrl, initialCluster } = config;
   const founders = initialCluster ?? new Map([[name, peerUrl]]);
-  const frozen = store.freeze();
-  // An etcd snapshot is streamed and always in format 3, so its format is not lowered. A bump drops
-  // the history, so revision times do not prevent lowering the format.
-  const dropped = keepRevisions ? {} : { times: null };
-  const lowered =
-    "view" in frozen ? downgradedChunks(frozen.view, { ...frozen.fields, ...dropped }) : null;
   // Nodes of the old cluster may have the same addresses, so the new cluster needs another id.
-  const state = `${backedUp.index} ${store.revision} ${store.digest}`;
+  // 0.12.0 restores the same backup to a state with fewer details, and derives its id without
+  // "exact". Members that the two releases have restored therefore refuse each other.
+  const state = `${backedUp.index} ${store.revision} ${store.digest} exact`;
   // Members that differ in `keepRevisions` get different cluster ids. Otherwise an election would
   // decide whether the revision is bumped.
   const salt = keepRevisions ? `${state} kept` : state;
@@ -165,7 +160,7 @@ export async function writeRestored(
     await writeInitialState(disk, config.dataDir, {
       identity,
       position: meta,
-      chunks: lowered ?? frozen.chunks(),
+      chunks: store.freeze().chunks(),
       log,
       onProgress: (bytes) => onProgress?.("written", bytes),
     });

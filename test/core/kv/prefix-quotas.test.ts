@@ -3,7 +3,6 @@ import { expect, test, vi } from "vitest";
 import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
 import { validateCommand } from "../../../src/core/kv/commands/validate.ts";
 import { formatOf } from "../../../src/core/kv/format.ts";
-import { downgradedChunks } from "../../../src/core/kv/snapshot/downgrade.ts";
 import { PREFIX_QUOTAS } from "../../../src/core/kv/snapshot/writer.ts";
 import { KvStore } from "../../../src/core/kv/store.ts";
 import { byteStringToBytes } from "../../../src/lib/bytes.ts";
@@ -95,8 +94,6 @@ test("a prefix quota needs command format 4, and a valid limit and prefix", () =
 
 test("quotas survive a restore from a backup and from an etcd snapshot", () => {
   const store = storeAfter(put("a/1", "v"), set("\xff/", { keysMax: 0, isPerChild: true }));
-  const { view, fields } = store.freeze();
-  expect(downgradedChunks(view, { ...fields, times: null })).toBeNull();
   for (const copy of [restored(chunksOf(store)), storeFrom(snapshotFrom(store))]) {
     expect(copy.prefixQuotas).toEqual(store.prefixQuotas);
     expect(apply(restored(chunksOf(copy)), put("\xff/a/1", "v")).code).toBe("NO_SPACE");

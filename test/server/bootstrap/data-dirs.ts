@@ -14,7 +14,7 @@ export const MEMBERS = new Map(
 );
 
 /** Writes a backup with every kind of data. Returns the file and the store that it came from. */
-export async function backupIn(folder: string) {
+export async function backupIn(folder: string, more = []) {
   const lab = await Lab.start(["old"]);
   const { service, store } = await lab.leader();
   const write = (
@@ -27,6 +27,7 @@ export async function backupIn(folder: string) {
   await write(putOf("c", "once"), "the-key");
   await write(putOf("large", "x".repeat(300_000)));
   await write({ type: "compact", revision: 3 });
+  for (const command of more) await write(command);
   const backup = await service.backups.begin(linearizable());
   const file = join(folder, "backup");
   writeFileSync(file, await collectBackup(backup));

@@ -13,7 +13,7 @@ import { decodeCommand } from "../../../src/core/kv/commands/command.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
 import { openNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";
 import { StorageError } from "../../../src/core/storage/storage-error.ts";
-import { chunksOf, sums } from "../../core/kv/fixtures.ts";
+import { chunksOf, del, sums } from "../../core/kv/fixtures.ts";
 import { canMount, SmallDisk } from "../../support/small-disk.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { backupIn, contentsOf, filesIn, MEMBERS } from "../bootstrap/data-dirs.ts";
@@ -79,11 +79,39 @@ test("a restored member has the whole state, and belongs to a new cluster", asyn
   expect(saved.base).toEqual({ index, term });
   // Compare values, versions, history, lease deadlines and stored responses.
   const found = (await readBackup(join(config.dataDir, snapshotName ?? ""))).store;
-  expect(sums(chunksOf(found)).slice(1)).toEqual(sums(chunksOf(store)).slice(1));
-  // The first chunk differs, because a restore writes the oldest format that fits the state.
-  expect(found.format).toBeLessThanOrEqual(store.format);
+  expect(sums(chunksOf(found))).toEqual(sums(chunksOf(store)));
   expect([found.revision, found.digest]).toEqual([store.revision, store.digest]);
   expect(found.clusterTime).toBe(store.clusterTime);
+});
+
+test.each([false, true])(
+  "a restore keeps exact times and ended TTLs (keepRevisions: %s)",
+  async (keepRevisions) => {
+    const { file, store } = await backupIn(temporaryFolder(), [
+      { type: "time", unixMs: 1_800_000_000_250 },
+      del("b"),
+    ]);
+    const config = configOf("n1");
+    await restore(file, config, { keepRevisions });
+    const { snapshotName } = await contentsOf(config.dataDir);
+    const found = (await readBackup(join(config.dataDir, snapshotName))).store;
+    expect(store.times.timeOf(store.revision)).toBeGreaterThanOrEqual(1_800_000_000_250);
+    expect(found.times.timeOf(store.revision)).toBe(store.times.timeOf(store.revision));
+    const [ended, original] = [found, store].map((each) => [...each.freeze().fields.endedTtls]);
+    expect(original).toHaveLength(1);
+    expect(ended).toEqual(original);
+  },
+);
+
+test.each([
+  [false, ""],
+  [true, " kept"],
+])("members that 0.12.0 has restored are in another cluster (%s)", async (keepRevisions, end) => {
+  const { index, revision, cluster } = await restore(backup.file, configOf("n1"), {
+    keepRevisions,
+  });
+  const saltOfPreviousRelease = `${index} ${revision} ${backup.store.digest}${end}`;
+  expect(cluster).not.toBe(clusterIdOf(MEMBERS, saltOfPreviousRelease));
 });
 
 test("restored members have identical snapshots and distinct incarnations", async () => {

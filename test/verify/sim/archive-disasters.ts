@@ -12,7 +12,6 @@ import { replay } from "../../../src/backup/reading/replay-line.ts";
 import { selectTimeline } from "../../../src/backup/reading/select-timeline.ts";
 import { listTimelines } from "../../../src/backup/layout/timelines.ts";
 import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
-import { downgradedChunks } from "../../../src/core/kv/snapshot/downgrade.ts";
 import { makeEntry } from "../../../src/core/raft/entry.ts";
 import { assert } from "../../../src/lib/assert.ts";
 import { AmbiguousArgumentError, OperatorError } from "../../../src/lib/operator-error.ts";
@@ -211,11 +210,10 @@ export class Disasters {
     const bump = makeEntry({ index: index + 1, term: term + 1, time, kind: "command", data });
     const log = { hardState: { term: term + 1, vote: null }, entries: keeps ? [] : [bump] };
     const frozen = content.store.freeze();
-    const fields = { ...frozen.fields, ...(!keeps && { times: null }) };
     const disks = [];
     for (const { identity } of nodes) {
       const disk = new SimDisk((_operation, complete) => queueMicrotask(complete));
-      const chunks = downgradedChunks(frozen.view, fields) ?? frozen.chunks();
+      const chunks = frozen.chunks();
       const fresh = { ...identity, incarnation: `${identity.id}-1`, since: 0 };
       await writeInitialState(disk, "data", {
         identity: fresh,
