@@ -49,7 +49,7 @@ export const SHARED_FILES: ReadonlyMap<string, string> = new Map([
   ["invisible.js", "../lib/invisible.ts"],
   ["json-problem.js", "../lib/json-problem.ts"],
   ["json-tree.js", "values/json-tree.ts"],
-  ["lock-renewals.js", "../cli/history/lock-renewals.ts"],
+  ["lock-renewals.js", "../client/lock-renewals.ts"],
   ["undo.js", "../client/undo.ts"],
   ["undo-quotas.js", "../client/undo-quotas.ts"],
   ["value-diff.js", "values/value-diff.ts"],

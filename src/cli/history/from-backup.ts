@@ -10,7 +10,7 @@ import type { Key } from "../../core/kv/mvcc/key.ts";
 import { revisionBefore as revisionBeforeHistory } from "../../core/kv/snapshot/writer.ts";
 import { EVENT_KINDS, eventOf, type WatchEvent } from "../../core/watch/selection.ts";
 import { serializeEvent } from "../../http/routes/sse.ts";
-import { hidesRenewals } from "./lock-renewals.ts";
+import { hidesRenewals } from "../../client/lock-renewals.ts";
 import { must } from "../../lib/assert.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import type { HistoryQuery, HistorySource } from "./sources.ts";

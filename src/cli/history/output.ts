@@ -2,7 +2,12 @@
 import { Buffer } from "node:buffer";
 import type { Entry } from "../../client/index.ts";
 import { bufferOf } from "../../lib/buffer.nodejs.ts";
-import { hidesRenewals, isRenewal, type KeyVersion, LOCKS_PREFIX } from "./lock-renewals.ts";
+import {
+  hidesRenewals,
+  isRenewal,
+  type KeyVersion,
+  LOCKS_PREFIX,
+} from "../../client/lock-renewals.ts";
 import { formatTime } from "../../lib/time.nodejs.ts";
 import type { HistoryQuery, HistorySource } from "./sources.ts";
 import { displayKey, type Output } from "../output.ts";

@@ -1,7 +1,7 @@
 /** What `quorate history` needs from a source of changes, and the cluster as such a source. */
 import type { RestorePoint } from "../../backup/reading/backup-content.ts";
 import { QuorateError } from "../../client/error.ts";
-import { hidesRenewals } from "./lock-renewals.ts";
+import { hidesRenewals } from "../../client/lock-renewals.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { historyAt, timesOf } from "./revision-times.ts";
 import { type Session, warn } from "../session.ts";

@@ -3,7 +3,7 @@
  * renewal is a put that leaves the value of a leased lock key unchanged. Keys and values are byte
  * strings.
  */
-import { isLockKey } from "../../client/undo.ts";
+import { isLockKey } from "./undo.ts";
 
 /** A version of a key, as an event of a watch describes it. */
 export interface KeyVersion {
