@@ -90,17 +90,17 @@ export class Output {
   }
 
   /** Prints a table, or one line for each row. */
-  table(rows: readonly Row[]): void {
-    this.lines(rows.map((row) => ({ row, data: row })));
+  table(rows: readonly Row[]): Promise<void> {
+    return this.lines(rows.map((row) => ({ row, data: row })));
   }
 
   /** Like `table`, for items that have separate content for each format. */
-  lines(lines: readonly ListItem[]): void {
+  async lines(lines: readonly ListItem[]): Promise<void> {
     if (this.format !== "table") {
       for (const { data, raw } of lines) this.printUnescaped("", data, raw);
     } else if (lines.length > 0) {
       this.#hasPrinted = true;
-      this.#columns(lines.map(({ row }) => row));
+      await this.#columns(lines.map(({ row }) => row));
     }
   }
 
@@ -128,15 +128,18 @@ export class Output {
     return this.isTerminal ? oneLine(JSON.stringify(data)) : JSON.stringify(data);
   }
 
-  #columns(rows: readonly Row[]): void {
+  async #columns(rows: readonly Row[]): Promise<void> {
+    // Imported here, because it is slow to load.
+    const { default: widthOf } = await import("string-width");
     const names = [...new Set(rows.flatMap((row) => Object.keys(row)))];
     const cells = [
       names.map((name) => name.toUpperCase()),
       ...rows.map((row) => names.map((name) => oneLine(String(row[name] ?? "-")))),
     ];
-    const widths = names.map((_, at) => Math.max(...cells.map((line) => line[at]?.length ?? 0)));
+    const widths = names.map((_, at) => Math.max(...cells.map((line) => widthOf(line[at] ?? ""))));
+    const pad = (cell: string, at: number) => cell + " ".repeat((widths[at] ?? 0) - widthOf(cell));
     for (const [at, line] of cells.entries()) {
-      const text = line.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join("  ");
+      const text = line.map(pad).join("  ");
       this.#stream.write(`${at === 0 ? this.colourize("bold", text.trimEnd()) : text.trimEnd()}\n`);
     }
   }

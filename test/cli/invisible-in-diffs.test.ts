@@ -70,8 +70,11 @@ test.each([
   expect(printed((output) => output.value(Buffer.from(text)))).toBe(text);
 });
 
-test("outside a diff, a terminal shows the spaces and marks of ordinary text", () => {
+test("outside a diff, a terminal shows the spaces and marks of ordinary text", async () => {
   const text = "1\u3000東京 prix\u00a0: 5\u202f€ שלום\u200f!";
   expect(printed((output) => output.value(Buffer.from(text)))).toBe(text);
-  expect(printed((output) => output.table([{ value: text }]))).toBe(`VALUE\n${text}\n`);
+  let table = "";
+  const terminal = { isTTY: true, write: (part) => (table += String(part)) };
+  await new Output(terminal).table([{ value: text }]);
+  expect(table).toBe(`VALUE\n${text}\n`);
 });

@@ -3,13 +3,13 @@ import { expect, test } from "vitest";
 import { escapeForTerminal, Output } from "../../src/cli/output.ts";
 import { oneLine } from "../../src/lib/text.ts";
 
-function printedBy(
+async function printedBy(
   isTTY: boolean,
-  use: (output: Output) => void,
+  use: (output: Output) => unknown,
   hasColors: () => boolean = () => false,
-): string {
+): Promise<string> {
   let text = "";
-  use(new Output({ isTTY, hasColors, write: (part) => (text += String(part)) }));
+  await use(new Output({ isTTY, hasColors, write: (part) => (text += String(part)) }));
   return text;
 }
 
@@ -18,36 +18,47 @@ const rows = [
   { name: "n2", role: null, term: null },
 ];
 
-test("prints text and tables at a terminal", () => {
-  expect(printedBy(true, (output) => output.print("blue", { value: "blue" }))).toBe("blue\n");
-  expect(printedBy(true, (output) => output.table(rows))).toBe(
+test("prints text and tables at a terminal", async () => {
+  expect(await printedBy(true, (output) => output.print("blue", { value: "blue" }))).toBe("blue\n");
+  expect(await printedBy(true, (output) => output.table(rows))).toBe(
     "NAME  ROLE    TERM\nn1    leader  12\nn2    -       -\n",
   );
 });
 
-test("prints JSON lines in a pipe", () => {
-  expect(printedBy(false, (output) => output.print("blue", { value: "blue" }))).toBe(
+test("aligns columns by the width that a terminal gives each character", async () => {
+  const wide = ["東京", "e\u0301", "👍", "abcde"].map((key) => ({ key, version: 1 }));
+  expect(await printedBy(true, (output) => output.table(wide))).toBe(
+    "KEY    VERSION\n東京   1\ne\u0301      1\n👍     1\nabcde  1\n",
+  );
+});
+
+test("prints JSON lines in a pipe", async () => {
+  expect(await printedBy(false, (output) => output.print("blue", { value: "blue" }))).toBe(
     '{"value":"blue"}\n',
   );
-  expect(printedBy(false, (output) => output.table(rows))).toBe(
+  expect(await printedBy(false, (output) => output.table(rows))).toBe(
     '{"name":"n1","role":"leader","term":12}\n{"name":"n2","role":null,"term":null}\n',
   );
 });
 
-test("uses colours only at a terminal that supports them", () => {
+test("uses colours only at a terminal that supports them", async () => {
   const paint = (output: Output) => {
     output.printUnescaped(output.colourize("green", "put"), { event: "put" });
   };
-  expect(printedBy(true, paint, () => true)).toBe("\u001b[32mput\u001b[39m\n");
-  expect(printedBy(true, paint)).toBe("put\n");
-  expect(printedBy(false, paint, () => true)).toBe('{"event":"put"}\n');
+  expect(await printedBy(true, paint, () => true)).toBe("\u001b[32mput\u001b[39m\n");
+  expect(await printedBy(true, paint)).toBe("put\n");
+  expect(await printedBy(false, paint, () => true)).toBe('{"event":"put"}\n');
 });
 
-test("a terminal gets escape sequences as text, and a pipe gets the exact bytes", () => {
+test("a terminal gets escape sequences as text, and a pipe gets the exact bytes", async () => {
   const text = "a\u001b[2J\r\n\tb\u202e";
-  expect(printedBy(true, (output) => output.print(text, {}))).toBe("a\\u001b[2J\\r\n\tb\\u202e\n");
-  expect(printedBy(true, (output) => output.value(Buffer.of(0x1b, 0xff)))).toBe("\\u001b\\xff");
-  expect(printedBy(false, (output) => output.value(Buffer.from(text)))).toBe(text);
+  expect(await printedBy(true, (output) => output.print(text, {}))).toBe(
+    "a\\u001b[2J\\r\n\tb\\u202e\n",
+  );
+  expect(await printedBy(true, (output) => output.value(Buffer.of(0x1b, 0xff)))).toBe(
+    "\\u001b\\xff",
+  );
+  expect(await printedBy(false, (output) => output.value(Buffer.from(text)))).toBe(text);
 });
 
 test("escapeForTerminal keeps lines and spaces, so that a printed command can be copied", () => {

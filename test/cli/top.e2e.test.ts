@@ -58,12 +58,12 @@ const overview: Overview = {
   }),
 };
 
-test("renders the health, the member table and the events that fit the screen", () => {
+test("renders the health, the member table and the events that fit the screen", async () => {
   let text = "";
   const write = (part: string | Uint8Array) => {
     text += String(part);
   };
-  printOverview(overview, new Output({ isTTY: true, write }), 16);
+  await printOverview(overview, new Output({ isTTY: true, write }), 16);
   expect(text).toBe(`\
 DEGRADED  1 of 2 vote, none may fail; n2 is silent
 term 7, leader n1 for 3 d

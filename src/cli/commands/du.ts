@@ -45,7 +45,7 @@ export function addDuCommand(program: Command): void {
     const isOverview = ({ format }: Output): boolean => query.prefix === "" && format === "table";
     if (file === undefined) {
       return withSession(flags, "read", async ({ client, caller, output }) => {
-        printUsage(await client.usage(query), output);
+        await printUsage(await client.usage(query), output);
         explainSpace(await spaceOfCluster(caller), isOverview(output));
       });
     }
@@ -54,17 +54,17 @@ export function addDuCommand(program: Command): void {
       // Imported here, as the other commands start faster without it.
       const { usageOfFile } = await import("../du-file.ts");
       const { usage, space } = await usageOfFile(file, identity, query);
-      printUsage(usage, output);
+      await printUsage(usage, output);
       explainSpace(space, isOverview(output));
     });
   });
 }
 
-function printUsage({ children, omitted, ...sums }: Usage, output: Output): void {
+async function printUsage({ children, omitted, ...sums }: Usage, output: Output): Promise<void> {
   // The other formats have one line for each child, and nothing else.
   const hasTotal = output.format === "table" && children.length > 1;
   const total = hasTotal ? [{ ...sums, prefix: "(total)", isKey: false }] : [];
-  output.lines(
+  await output.lines(
     [...children, ...total].map((child) => {
       const { keys, bytes, historyBytes, isKey } = child;
       const prefix = displayPrefix(child);

@@ -81,7 +81,7 @@ async function exportKeys(
     // Each page is one awaited write, so that a slow reader applies back pressure.
     let text = "";
     const page = { isTTY: process.stdout.isTTY, write: (part: unknown) => (text += String(part)) };
-    new Output(page, output.format).lines(keys.flatMap((key) => lineOf(key, ttls) ?? []));
+    await new Output(page, output.format).lines(keys.flatMap((key) => lineOf(key, ttls) ?? []));
     await writeStandardOutput(text, signal);
     count += keys.length;
     // The progress line would garble keys that are printed to the same terminal.

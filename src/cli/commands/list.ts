@@ -75,7 +75,7 @@ async function list(
   do {
     const page = await client.list({ ...options, limit: Math.min(left, PAGE_MAX), cursor });
     const lines = linesOf(page, { keysOnly, reverse, ttl });
-    output.lines(lines);
+    await output.lines(lines);
     left -= lines.length;
     cursor = left > 0 ? (page.cursor ?? undefined) : undefined;
   } while (cursor !== undefined);

@@ -115,7 +115,7 @@ function addMemberAdd(member: Command): void {
 /** Prints a row for each member. */
 async function list({ client, caller, output, warn }: Session): Promise<void> {
   const { members, leader } = await client.cluster.status();
-  output.lines(members.map((member) => lineOf(member, leader)));
+  await output.lines(members.map((member) => lineOf(member, leader)));
   const error = leader === null ? await noLeaderError(caller) : null;
   if (error !== null) warn(error.message);
 }

@@ -38,7 +38,7 @@ export function addQuotaCommands(program: Command): void {
     .action(prefixAction(set));
   addSubcommand(group, "list", ["List the quotas and their use.", "list"]).action(
     sessionAction("read", async ({ client, output }) => {
-      output.lines((await client.quotas.list()).map(toListItem));
+      await output.lines((await client.quotas.list()).map(toListItem));
       warnIfEmpty(output, "there are no quotas");
     }),
   );

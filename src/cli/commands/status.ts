@@ -32,7 +32,7 @@ async function status({ client, caller, output, warn }: Session): Promise<number
   const refusals = all.flatMap(({ error }) => (error !== null && error.status > 0 ? [error] : []));
   // If every node rejected the request, as for a wrong password, reports that error only once.
   if (refusals[0] !== undefined && refusals.length === all.length) throw refusals[0];
-  output.table(all.map(rowOf));
+  await output.table(all.map(rowOf));
   for (const { endpoint, status: found, error } of all) {
     const noLeader = found?.leader === null ? await noLeaderError(caller, { endpoint }) : null;
     if (noLeader !== null) warn(`${endpoint}: ${noLeader.message}`);

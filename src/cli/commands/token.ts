@@ -47,7 +47,7 @@ async function list({ client, output }: Session): Promise<void> {
     const ttl = formatExactDuration(Math.ceil(expiresInMs / 60_000) * 60_000);
     return { row: { id, user, purpose, ttl }, data: dataOf(token) };
   });
-  output.lines(lines);
+  await output.lines(lines);
   warnIfEmpty(output, "there are no tokens");
 }
 

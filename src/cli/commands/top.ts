@@ -51,7 +51,7 @@ Exit codes: 0 success; 3 no node responds; 2 usage error.`,
 }
 
 /** Prints one state into this many lines. */
-type Screen = (output: Output, rows: number) => void;
+type Screen = (output: Output, rows: number) => Promise<void> | void;
 type ReadScreen = (signal?: AbortSignal) => Promise<Screen>;
 
 async function top(session: Session, { by }: { by?: "prefix" | "client" }): Promise<void> {
@@ -71,7 +71,7 @@ async function top(session: Session, { by }: { by?: "prefix" | "client" }): Prom
 
 async function showOn(output: Output, first: Screen, read: ReadScreen): Promise<void> {
   if (output.isTerminal) await interruptible((signal) => show(first, read, signal));
-  else first(output, ROWS_DEFAULT);
+  else await first(output, ROWS_DEFAULT);
 }
 
 /** Fetches overviews from the endpoints. Falls back to the members from the last overview. */
@@ -110,7 +110,7 @@ async function show(first: Screen, read: ReadScreen, signal: AbortSignal) {
   const stopReading = readKeys(() => ending.abort());
   process.stdout.write(ENTER_SCREEN);
   try {
-    draw(first);
+    await draw(first);
     while (!ending.signal.aborted) {
       await sleep(REDRAW_MS, undefined, { signal: ending.signal });
       await redraw(read, ending.signal);
@@ -127,10 +127,10 @@ async function show(first: Screen, read: ReadScreen, signal: AbortSignal) {
 /** Fetches and draws a screen. After a transient error, draws the error instead. */
 async function redraw(read: ReadScreen, signal: AbortSignal): Promise<void> {
   try {
-    draw(await read(signal));
+    await draw(await read(signal));
   } catch (error) {
     if (!(error instanceof QuorateError) || !isTransient(error)) throw error;
-    draw((output) => {
+    await draw((output) => {
       output.printUnescaped(
         `${output.colourize("red", "NO NODE RESPONDS")}  ${oneLine(error.message)}`,
         {},
@@ -140,7 +140,7 @@ async function redraw(read: ReadScreen, signal: AbortSignal): Promise<void> {
 }
 
 /** Writes a whole screen at once, so that it does not flicker. */
-function draw(print: Screen): void {
+async function draw(print: Screen): Promise<void> {
   const { stdout } = process;
   let text = "";
   const sink = {
@@ -150,7 +150,7 @@ function draw(print: Screen): void {
       text += String(part);
     },
   };
-  print(new Output(sink), stdout.rows ?? ROWS_DEFAULT);
+  await print(new Output(sink), stdout.rows ?? ROWS_DEFAULT);
   const lines = text.trimEnd().replaceAll("\n", `${CLEAR_LINE}\n`);
   stdout.write(`${HOME}${lines}${CLEAR_LINE}${CLEAR_REST}`);
 }

@@ -75,7 +75,7 @@ function addUsers(users: Command): void {
       const lines = (await client.users.list()).map((user) => {
         return { row: { name: user.name, roles: user.roles.join(" ") }, data: { ...user } };
       });
-      output.lines(lines);
+      await output.lines(lines);
       warnIfEmpty(output, "there are no users");
     }),
   );
@@ -106,7 +106,7 @@ function addRoles(roles: Command): void {
         const row = { name: role.name, rights: describeRights(role) };
         return { row, data: { ...role }, raw: Object.values(row) };
       });
-      output.lines(lines);
+      await output.lines(lines);
       warnIfEmpty(output, "there are no roles");
     }),
   );

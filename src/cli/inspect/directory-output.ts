@@ -21,17 +21,17 @@ export async function printDirectoryReport(
   output: Output,
 ): Promise<void> {
   const print = (type: string, rows: readonly Row[], more: readonly object[] = []) => {
-    output.lines(rows.map((row, at) => ({ row, data: { type, ...row, ...more[at] } })));
+    return output.lines(rows.map((row, at) => ({ row, data: { type, ...row, ...more[at] } })));
   };
   if (identity !== null) {
     const { id, cluster, incarnation } = identity;
     const recovering = isRecovering(identity);
     const row = { node: id, cluster, incarnation, recovering: recovering ? "yes" : "no" };
-    print("node", [row], [{ recovering }]);
+    await print("node", [row], [{ recovering }]);
   }
   if (configuration !== null) {
     const { members } = configuration;
-    print(
+    await print(
       "member",
       members.map((member) => {
         const { id, peerUrl: peer_url, epoch: since } = member;
@@ -40,7 +40,7 @@ export async function printDirectoryReport(
       members.map(({ incarnation }) => ({ incarnation })),
     );
   }
-  print(
+  await print(
     "snapshot",
     snapshots.map(({ name, bytes, meta: { index, term }, revision, compactRevision }) => {
       return { snapshot: name, index, term, revision, compact_revision: compactRevision, bytes };
@@ -63,14 +63,14 @@ export async function printEntries(entries: LazyEntries, output: Output): Promis
     if (output.format === "table") {
       // A truncated string would keep the whole value in memory, unlike its copy.
       page.push({ index, term, kind, content: Buffer.from(formatContent(content)).toString() });
-      if (page.length === TABLE_ROWS_MAX) output.table(page.splice(0));
+      if (page.length === TABLE_ROWS_MAX) await output.table(page.splice(0));
     } else {
       output.print("", { type: "entry", index, term, kind, content });
     }
     missing -= 1;
     await output.drain();
   }
-  output.table(page);
+  await output.table(page);
   if (missing > 0)
     warn(`the node has removed ${missing} of these entries before they were printed`);
 }

@@ -59,7 +59,7 @@ const OTHER_LINES = 9;
 const EVENTS_MIN = 3;
 
 /** Prints the overview, and limits the events so that it fits into `rows` lines if possible. */
-export function printOverview(found: Overview, output: Output, rows: number): void {
+export async function printOverview(found: Overview, output: Output, rows: number): Promise<void> {
   const { health, cluster, rates, store, members, events } = found;
   const [word, colour] = STATES[health.state];
   const print = (text: string) => output.print(text, {});
@@ -77,7 +77,7 @@ export function printOverview(found: Overview, output: Output, rows: number): vo
     `${pluralize(store.keys, "key")} at revision ${store.revision}, ` +
       `${pluralize(store.leases, "lease")}, ${pluralize(store.watchers, "watch", "watches")}\n`,
   );
-  output.table(members.map(rowOf));
+  await output.table(members.map(rowOf));
   print("");
   const room = Math.max(EVENTS_MIN, rows - members.length - OTHER_LINES);
   for (const { time, text } of events.slice(0, room)) {

@@ -9,10 +9,14 @@ import { formatSize } from "../units.ts";
 const OTHER_LINES = 5;
 
 /** At a terminal, prints only the rows that fit into `screenLines`. */
-export function printTraffic({ rows, missing }: Top, output: Output, screenLines: number): void {
+export async function printTraffic(
+  { rows, missing }: Top,
+  output: Output,
+  screenLines: number,
+): Promise<void> {
   const isScreen = output.format === "table" && output.isTerminal;
   const shown = isScreen ? rows.slice(0, Math.max(1, screenLines - OTHER_LINES)) : rows;
-  output.lines(shown.map(toListItem));
+  await output.lines(shown.map(toListItem));
   const without = `without the requests to ${missing.join(", ")}: no response`;
   if (isScreen) {
     if (missing.length > 0) output.print(`\n${without}`, {});
