@@ -195,6 +195,8 @@ const platformFiles = [
 const purePackages = [
   { importer: "^src/core/kv/", name: "sorted-btree" },
   { importer: "^src/lib/crc32c\\.ts$", name: "crc-32" },
+  { importer: "^src/lib/parse\\.ts$", name: "fastest-levenshtein" },
+  { importer: "^src/(lib/json-problem\\.ts$|cli/dumps/|http/values/)", name: "jsonc-parser" },
   { importer: "^src/(lib/yaml|http/values/yaml-problem)\\.ts$", name: "yaml" },
 ];
 const pureNames = purePackages.map(({ name }) => name).join("|");

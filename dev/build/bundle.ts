@@ -45,6 +45,8 @@ const common: BuildOptions = {
   cwd: ROOT,
   platform: "node",
   logLevel: "warn",
+  // The package's main file is UMD, whose calls of `require` cannot be bundled.
+  resolve: { alias: { "jsonc-parser": "jsonc-parser/lib/esm/main.js" } },
   plugins: [embedAssets, embedBcrypt, builtinsOnDemand],
 };
 /**

@@ -1,5 +1,6 @@
 /** A client for the etcd v3 JSON gateway, which etcd and Quorate both serve. Bytes are base64. */
 import { Buffer } from "node:buffer";
+import { pipeline } from "node:stream";
 import { json, text as readText } from "node:stream/consumers";
 import { textToByteString } from "../lib/buffer.nodejs.ts";
 import type { CallerOptions, CallOptions } from "../client/caller.ts";
@@ -160,6 +161,17 @@ export class EtcdGateway {
    * CommandError if the server rejects the watch. Any other error is retryable.
    */
   async *watch(create: Body, signal: AbortSignal): AsyncGenerator<WatchMessage, void> {
+    const ending = new LinkedController(signal);
+    try {
+      yield* this.#messagesOf(create, ending.signal);
+    } finally {
+      // The splitter reads ahead, so a silent connection would stay open after the caller stops.
+      ending.abort();
+    }
+  }
+
+  async *#messagesOf(create: Body, signal: AbortSignal): AsyncGenerator<WatchMessage, void> {
+    const { default: split } = await import("split2");
     const body = { create_request: create };
     const attempt = this.#watches++;
     const url = `${this.#endpointFor(attempt).url}/v3/watch`;
@@ -169,16 +181,13 @@ export class EtcdGateway {
       const text = `${url} ${errorMessageOf(reply)}`;
       throw isRetryable(reply) ? new Error(text) : new CommandError(text, EXIT.failed);
     }
-    const decoder = new TextDecoder();
-    let text = "";
-    for await (const chunk of chunks) {
-      const lines = (text + decoder.decode(chunk, { stream: true })).split("\n");
-      text = lines.pop() ?? "";
-      for (const line of lines.filter((each) => each !== "")) {
-        const { result } = JSON.parse(line) as { readonly result?: WatchMessage };
-        if (result === undefined) throw new Error(`${url} returned ${excerpt(line)}`);
-        yield result;
-      }
+    // An error of either stream is thrown by the iteration.
+    const lines: AsyncIterable<string> = pipeline(chunks, split(), () => {});
+    for await (const line of lines) {
+      if (line === "") continue;
+      const { result } = JSON.parse(line) as { readonly result?: WatchMessage };
+      if (result === undefined) throw new Error(`${url} returned ${excerpt(line)}`);
+      yield result;
     }
   }
 

@@ -2,18 +2,18 @@
 import { Buffer, isUtf8 } from "node:buffer";
 import { fstatSync, openSync, read, readFileSync, writeSync } from "node:fs";
 import { createInterface } from "node:readline/promises";
-import { Writable } from "node:stream";
+import { type Readable, Writable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ReadStream } from "node:tty";
 import { promisify } from "node:util";
+import { InputError } from "../lib/input-error.ts";
+import { readAll } from "../lib/read-input.nodejs.ts";
 import { unlessRefused } from "../lib/system.nodejs.ts";
-import { decodeText, endsWithLineFeed } from "../lib/text.nodejs.ts";
+import { decodeLeniently, decodeText } from "../lib/text.nodejs.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
 const STDIN = 0;
 const STDERR = 2;
-/** The limit for standard input. It exceeds the size of any valid value or transaction. */
-const BYTES_MAX = 64 * 1024 * 1024;
 /** The limit for all passwords that one command reads from standard input. */
 const PASSWORD_BYTES_MAX = 16 * 1024;
 /** How long to wait if a non-blocking standard input has no data yet. */
@@ -26,7 +26,7 @@ export function isStandardInput(file: string): boolean {
 }
 
 /** Throws CommandError for a directory, which Node.js would read as empty input. */
-export function standardInput(): AsyncIterable<Uint8Array> {
+export function standardInput(): Readable {
   if (!fstatSync(STDIN).isDirectory()) return process.stdin;
   throw new CommandError("standard input is a directory, not a file", EXIT.usage);
 }
@@ -39,18 +39,13 @@ export function checkArguments(): void {
   throw new CommandError(`an argument is not UTF-8: ${advice}`, EXIT.usage);
 }
 
-/** Reads a stream to its end. Rejects with CommandError if it is too long to be stored. */
-export async function readAll(stream: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
-  const chunks: Uint8Array[] = [];
-  let length = 0;
-  for await (const chunk of stream) {
-    length += chunk.length;
-    if (length > BYTES_MAX) {
-      throw new CommandError(`standard input has more than ${BYTES_MAX} bytes`, EXIT.failed);
-    }
-    chunks.push(chunk);
+/** Reads standard input to its end. Rejects with CommandError if it is too large. */
+export async function readStandardInput(): Promise<Uint8Array> {
+  try {
+    return await readAll(standardInput(), "standard input");
+  } catch (error) {
+    throw error instanceof InputError ? new CommandError(error.message, EXIT.failed) : error;
   }
-  return Buffer.concat(chunks);
 }
 
 /** Throws CommandError unless a command that also has `--dry-run` can ask for confirmation. */
@@ -113,7 +108,7 @@ export class Passwords {
         throw new CommandError("the password on standard input is too long", EXIT.usage);
       }
       this.#piped[this.#pipedLength++] = byte;
-      if (endsWithLineFeed(soFar())) break;
+      if (decodeLeniently(soFar(), "standard input").endsWith("\n")) break;
     }
     return decodeText(soFar(), "standard input").split("\n")[this.#pipedLines++] ?? "";
   }

@@ -27,7 +27,7 @@ export function jsonFields({ headers, body }: FastifyRequest, errorHint?: string
   try {
     if (!isOneOf([JSON_TYPE], headers["content-type"])) throw wrongType([JSON_TYPE]);
     checkWhole(headers, bytes);
-    return parseObject(bytes);
+    return parseObject(bytes, headers["content-type"]);
   } catch (error) {
     if (errorHint === undefined || !(error instanceof HttpError)) throw error;
     throw new HttpError(error.code, `${error.message}; ${errorHint}`);
@@ -190,17 +190,18 @@ function bytesIn(body: unknown): Buffer {
   return Buffer.isBuffer(body) ? body : Buffer.alloc(0);
 }
 
-function parseObject(body: Buffer): JsonObject {
+function parseObject(body: Buffer, contentType = ""): JsonObject {
   if (body.length === 0) throw new HttpError("INVALID_JSON", "the request body is missing");
-  const value = parseJson(utf8Of(body));
+  const value = parseJson(utf8Of(body, contentType));
   if (typeof value === "object" && value !== null && !Array.isArray(value))
     return value as JsonObject;
   throw new HttpError("INVALID_JSON", "the body is not a JSON object");
 }
 
-function utf8Of(body: Buffer): Buffer {
+function utf8Of(body: Buffer, contentType: string): Buffer {
+  const [declared, order = "le"] = /charset="?utf-?16([lb]e)?/i.exec(contentType) ?? [];
   try {
-    return toUtf8(body, "the body");
+    return toUtf8(body, "the body", declared && `utf-16${order}`);
   } catch (error) {
     throw error instanceof InputError ? new HttpError("INVALID_JSON", error.message) : error;
   }

@@ -1,21 +1,65 @@
 /** Explains a syntax error in JSON that a person wrote. The console shares this file. */
+import { type JSONVisitor, printParseErrorCode, visit } from "jsonc-parser";
+import { InputError } from "./input-error.ts";
 import { lineAt } from "./text.ts";
 
+/** The parser is recursive, so a deeper text could overflow the stack. */
+const DEPTH_MAX = 500;
+
+/** Throws InputError with the line of a syntax error. */
+export function parseJson(text: string, source: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    const { line, why } = jsonProblem(text);
+    throw new InputError(`${source} is not JSON (line ${line}): ${why}`);
+  }
+}
+
 /**
- * Locates an error of `JSON.parse`, and names the mistake if it is a common one. Other engines than
- * V8 need `knownOffset`.
+ * Locates the first error in invalid JSON, and names the mistake if it is a common one. It never
+ * quotes the text, which may contain a secret.
  */
-export function jsonProblem(
-  text: string,
-  error: unknown,
-  knownOffset?: number,
-): { line: number; why: string } {
-  const { message } = error as SyntaxError;
-  const offset = knownOffset ?? errorOffset(text, message);
-  // V8 quotes the text around the error, which may span lines or contain a secret.
-  const general = message.replace(/( in JSON)? at position .*|, (\.\.\.)?".*/s, "");
-  const why = commonMistake(text.slice(0, offset).trimEnd(), text.slice(offset)) ?? general;
-  return { line: lineAt(text, offset), why };
+export function jsonProblem(text: string): { line: number; why: string } {
+  const { offset, why } = firstError(text);
+  const end = text.trimEnd().length;
+  if (offset >= end) return { line: lineAt(text, end), why: "unexpected end of the text" };
+  const mistake = commonMistake(text.slice(0, offset).trimEnd(), text.slice(offset));
+  return { line: lineAt(text, offset), why: mistake ?? why };
+}
+
+function firstError(text: string): { offset: number; why: string } {
+  let found = { offset: 0, why: "invalid syntax" };
+  let depth = 0;
+  // Only an exception stops the parser.
+  const stop = (offset: number, why: string): never => {
+    found = { offset, why };
+    throw new SyntaxError(why);
+  };
+  const enter = (offset: number): void => {
+    if (++depth > DEPTH_MAX) stop(offset, `it is nested more than ${DEPTH_MAX} deep`);
+  };
+  const leave = (): void => {
+    depth--;
+  };
+  const visitor: JSONVisitor = {
+    onObjectBegin: enter,
+    onArrayBegin: enter,
+    onObjectEnd: leave,
+    onArrayEnd: leave,
+    onError: (code, offset) => stop(offset, toWords(printParseErrorCode(code))),
+  };
+  try {
+    visit(text, visitor, { disallowComments: true });
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+  }
+  return found;
+}
+
+/** Turns `CommaExpected` into `comma expected`. */
+function toWords(name: string): string {
+  return name.replace(/\B[A-Z]/g, " $&").toLowerCase();
 }
 
 function commonMistake(before: string, rest: string): string | undefined {
@@ -26,29 +70,4 @@ function commonMistake(before: string, rest: string): string | undefined {
   if (rest.startsWith("\u00a0")) return "replace the no-break space with a plain one";
   const [word] = /^(NaN|Infinity|None|True|False|undefined)\b/.exec(rest) ?? [];
   return word && `${word} is not a JSON value`;
-}
-
-/**
- * Returns the offset of a JSON syntax error. V8 gives no position for an unexpected token, so this
- * searches for the shortest prefix of the text that has that error.
- */
-function errorOffset(text: string, message: string): number {
-  const [, position] = / at position (\d+)/.exec(message) ?? [];
-  if (position !== undefined) return Number(position);
-  let [low, high] = [0, text.trimEnd().length];
-  while (low < high) {
-    const middle = Math.floor((low + high) / 2);
-    if (hasUnexpectedToken(text.slice(0, middle + 1))) high = middle;
-    else low = middle + 1;
-  }
-  return low;
-}
-
-function hasUnexpectedToken(json: string): boolean {
-  try {
-    JSON.parse(json);
-    return false;
-  } catch (error) {
-    return (error as SyntaxError).message.startsWith("Unexpected token");
-  }
 }

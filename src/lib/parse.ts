@@ -2,6 +2,7 @@
  * Parsers for the values that people type. Flags, variables, the settings file and HTTP parameters
  * all use them. Each returns null for text that it cannot read.
  */
+import { distance } from "fastest-levenshtein";
 
 const SIZE = /^(\d{1,16}(?:\.\d{1,9})?) ?(?:([kmgtp])(i?))?b?$/i;
 
@@ -79,15 +80,5 @@ export function isOneSlipFrom(word: string, name: string): boolean {
 
 /** The Levenshtein distance, ignoring case. */
 function editDistance(from: string, to: string): number {
-  const [a, b] = [from.toLowerCase(), to.toLowerCase()];
-  let row = Array.from({ length: b.length + 1 }, (_, at) => at);
-  for (let i = 0; i < a.length; i++) {
-    const next = [i + 1];
-    for (let j = 0; j < b.length; j++) {
-      const replaced = (row[j] ?? 0) + (a[i] === b[j] ? 0 : 1);
-      next.push(Math.min(replaced, (row[j + 1] ?? 0) + 1, (next[j] ?? 0) + 1));
-    }
-    row = next;
-  }
-  return row[b.length] ?? 0;
+  return distance(from.toLowerCase(), to.toLowerCase());
 }

@@ -1,6 +1,7 @@
 /** Reads PEM files: certificates, keys and revocation lists. */
 import { InputError } from "./input-error.ts";
-import { readFileBytes, uncheckedUtf8 } from "./text.nodejs.ts";
+import { readFileBytes } from "./read-input.nodejs.ts";
+import { decodeLeniently } from "./text.nodejs.ts";
 import { lineAt } from "./text.ts";
 
 /** The `openssl` command that converts each kind of file. */
@@ -18,8 +19,7 @@ export function readPemFile(path: string, kind: PemKind): string {
 /** Like `readPemFile`, for the bytes of a file that was already read. */
 export function decodePem(bytes: Uint8Array, path: string, kind: PemKind): string {
   // Comments between the blocks may be in any encoding.
-  const text = uncheckedUtf8(bytes, path)
-    .toString()
+  const text = decodeLeniently(bytes, path)
     .replace(/\r\n?/g, "\n")
     .replace(/^[ \t\ufeff]+|[ \t]+$/gm, "")
     // `cat` joins the last line of a file without a final line feed to the first line of the next.

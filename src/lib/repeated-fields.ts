@@ -1,4 +1,8 @@
-/** Finds the fields that a JSON object has twice. `JSON.parse` silently keeps only the last one. */
+/**
+ * Finds the fields that a JSON object has twice. `JSON.parse` silently keeps only the last one.
+ * This scans requests, so it cannot use jsonc-parser, which takes over 30 bytes of memory for each
+ * space or escape sequence.
+ */
 
 export interface Repetition {
   /** If the text is an array, the index of the element that has the field. */

@@ -28,7 +28,9 @@ export function escapeCharacter(character: string): string {
 /** The number of the line that contains the character at `offset`. */
 export function lineAt(text: string, offset: number): number {
   let line = 1;
-  for (let at = 0; at < offset; at++) if (text[at] === "\n") line++;
+  for (let at = text.indexOf("\n"); at !== -1 && at < offset; at = text.indexOf("\n", at + 1)) {
+    line++;
+  }
   return line;
 }
 

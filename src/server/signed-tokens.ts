@@ -3,7 +3,7 @@ import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } fr
 import { byteStringToText, textToByteString } from "../lib/buffer.nodejs.ts";
 import type { AuthInfo } from "../core/kv/auth/users.ts";
 import { readPemFile } from "../lib/pem.nodejs.ts";
-import { readFileBytes } from "../lib/text.nodejs.ts";
+import { readFileBytes } from "../lib/read-input.nodejs.ts";
 import { parseDuration, parseList } from "../lib/parse.ts";
 import type { SignedTokens } from "../service/auth/credentials.ts";
 import { ServiceError } from "../net/request/errors.ts";

@@ -40,7 +40,6 @@ test.each(SAVED_AS)("JSON lines and Consul exports parse when saved with %s", as
 const line = (more: string) => `{"key":"a","value":"1"${more}}\n`;
 
 test.each([
-  [Buffer.from(`${line("")}{"key":"größe","value":"1"}`, "latin1"), "line 2: this is not UTF-8"],
   [line(',"ttl":60'), "a=1 60000"],
   [line(',"ttl":"1m"'), "a=1 60000"],
   [line(',"ttl_ms":"500"'), "a=1 500"],
@@ -63,10 +62,10 @@ test.each([
   ["# note", "not valid JSON: remove the comment"],
   [line(',"ttl":NaN'), "not valid JSON: NaN is not a JSON value"],
   [line(',\u00a0"ttl":1'), "not valid JSON: replace the no-break space with a plain one"],
-  ['{"key":"http://a,}" "value":"NaN"}', "not valid JSON: Expected ',' or '}'"],
+  ['{"key":"http://a,}" "value":"NaN"}', "not valid JSON: comma expected"],
   ['{"key":"a","value":{"b":1}}', "put quotes around it, and escape those inside it"],
   ['[{"key":"a","flags":0,"value":"MQ=="}]', "use quorate import consul"],
-  ['{"header":{"revision":1},"kvs":[],"count":0}', "use quorate import etcd"],
+  ['{"header":{"revision":1},"members":[]}', "this is not the output of etcdctl get"],
   [`${line("")}\ufeff{"key":"b","value":"2"}`, "b=2"],
 ])("JSON lines input yields the expected entry or error (case %#)", async (file, expected) => {
   expect((await found(readJsonLines, file)).at(-1)).toContain(expected);
@@ -88,7 +87,10 @@ test.each([
     "FILE is not UTF-8 (line 2)",
   ],
   [readJsonLines, `\n[${line("")},\n]`, "FILE is not JSON (line 4)"],
-])("an unreadable JSON array is rejected with a line number (%#)", async (read, file, expected) => {
+  [readJsonLines, Buffer.from(`${line("")}{"key":"ö"}\n`, "latin1"), "FILE is not UTF-8 (line 2)"],
+  [readJsonLines, Buffer.from(line(""), "utf16le"), "UTF-16 without a byte order mark"],
+  [readJsonLines, "[".repeat(1_000), "(line 1): it is nested more than 500 deep"],
+])("an unreadable file is rejected with the cause (%#)", async (read, file, expected) => {
   await expect(found(read, file)).rejects.toThrow(expected);
 });
 
@@ -96,6 +98,41 @@ test("a plain key-value JSON object yields one error that shows the expected for
   expect(await found(readJsonLines, '{\n  "db/host": "db1",\n  "db/port": 5432\n}\n')).toEqual([
     expect.stringContaining('line 1: each entry must look like {"key": "a", "value": "1"}'),
   ]);
+});
+
+const etcdEntry = (key: string, value?: string) => {
+  const metadata = { create_revision: 2, mod_revision: 3, version: 2 };
+  return { key: btoa(key), ...metadata, value: value && btoa(value) };
+};
+const KVS = [etcdEntry("/db/host", "db.internal"), etcdEntry("/db/port", "5432")];
+const etcdOutput = (kvs?: object[]) => ({ header: { revision: 3 }, kvs, count: kvs?.length });
+
+test.each([
+  ["the whole output", JSON.stringify(etcdOutput(KVS))],
+  ["the indented output", JSON.stringify(etcdOutput(KVS), null, 2)],
+  ["two outputs", KVS.map((entry) => JSON.stringify(etcdOutput([entry]))).join("\n")],
+  ["the array kvs", JSON.stringify(KVS)],
+  ["the entries of kvs", KVS.map((entry) => JSON.stringify(entry)).join("\n")],
+])("%s of etcdctl get is decoded from base64", async (_, file) => {
+  expect(await found(readJsonLines, file)).toEqual(["/db/host=db.internal", "/db/port=5432"]);
+});
+
+test.each([
+  ["no keys", etcdOutput(), []],
+  ["an empty value", etcdOutput([etcdEntry("a"), etcdEntry("b", "1")]), ["a=", "b=1"]],
+  ["only keys", etcdOutput([etcdEntry("a")]), [expect.stringContaining("without --keys-only")]],
+  [
+    "a lease",
+    etcdOutput([{ ...etcdEntry("a", "1"), lease: 7 }]),
+    [expect.stringContaining('a=1 line 1, entry 1 of "kvs": the key is imported without its')],
+  ],
+])("the output of etcdctl get with %s loses nothing silently", async (_, output, expected) => {
+  expect(await found(readJsonLines, JSON.stringify(output))).toEqual(expected);
+});
+
+test("an item of the HTTP API stays text, although it has the fields of etcd", async () => {
+  const item = { ...etcdEntry("a", "1"), encoding: "utf8" };
+  expect(await found(readJsonLines, JSON.stringify([item]))).toEqual(["YQ===MQ=="]);
 });
 
 const ENTRY = { key: "größe", value: '{"a": "}\\"}' };

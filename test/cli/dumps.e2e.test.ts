@@ -91,7 +91,7 @@ test("import reports each invalid line, and imports the valid ones", async () =>
   ];
   const { code, stdout, stderr } = await importOf("json", lines.join("\n"));
   expect(stderr.trimEnd().split("\n")).toEqual([
-    "quorate: skipped: line 2: this is not valid JSON: Expected property name or '}'",
+    "quorate: skipped: line 2: this is not valid JSON: unexpected end of the text",
     'quorate: skipped: line 4: "key" must be a string, or base64 with key_encoding',
     'quorate: skipped: line 5: "value" must be a string: put quotes around it',
     'quorate: skipped: line 6: "value" is not valid base64',

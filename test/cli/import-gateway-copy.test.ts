@@ -70,3 +70,12 @@ test("warns once about an outage, and once about the recovery", async () => {
     "following etcd again",
   ]);
 });
+
+test("a watch that etcd cancels without closing it releases its connection", async () => {
+  const closed = Promise.withResolvers<void>();
+  const from = await gateway([], (response) => {
+    response.on("close", closed.resolve).write('{"result":{"canceled":true}}\n');
+  });
+  await expect(copy(from, await gateway([]), { follows: true })).rejects.toThrow("watch");
+  await closed.promise;
+});

@@ -165,6 +165,22 @@ describe("writing", () => {
     expect(JSON.parse(reply.text)).toEqual({ value: "ö" });
   });
 
+  test("UTF-16 without a byte order mark needs a declared charset", async () => {
+    const littleEndian = () => Buffer.from('{"value":"ö"}', "utf16le");
+    const put = (parameter: string, body: Buffer) => {
+      const headers = { "content-type": `application/json${parameter}` };
+      return site.send(path, { method: "PUT", headers, body });
+    };
+    for (const [parameter, body] of [
+      ["; charset=utf-16", littleEndian()],
+      ['; charset="UTF-16BE"', littleEndian().swap16()],
+    ] as const) {
+      expect(JSON.parse((await put(parameter, body)).text)).toEqual({ value: "ö" });
+    }
+    const { status, text } = await put("", littleEndian());
+    expect([status, text]).toEqual([400, expect.stringContaining("without a byte order mark")]);
+  });
+
   test("the content type may have a charset, or be omitted", async () => {
     for (const type of ["application/json; charset=utf-8", 'Application/JSON;charset="UTF-8"']) {
       const headers = { "content-type": type };

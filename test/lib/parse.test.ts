@@ -1,7 +1,7 @@
 /** The parsers for user-supplied values, and the text file reader. */
 import { Buffer } from "node:buffer";
 import { expect, test } from "vitest";
-import { parseJson } from "../../src/lib/json.nodejs.ts";
+import { parseJson } from "../../src/lib/json-problem.ts";
 import { decodeText } from "../../src/lib/text.nodejs.ts";
 import { withScheme } from "../../src/client/endpoint.ts";
 import { parseBoolean, parseDuration, parseList, parseSize } from "../../src/lib/parse.ts";
@@ -36,12 +36,17 @@ test.each(SAVED_AS)("text is decoded identically with %s", (_, save) => {
   expect(decodeText(save("größe\n😀\n"), "FILE").trimEnd()).toBe("größe\n😀");
 });
 
+const UNMARKED = "FILE is not text, or is UTF-16 without a byte order mark: save it as UTF-8";
+
 test.each([
   [Buffer.from("a\nb\nKöln\n", "latin1"), "FILE is not UTF-8 (line 3)"],
-  [Buffer.from("a\n\ud800b", "utf16le"), "FILE is not UTF-8 or UTF-16 (line 2)"],
+  [Buffer.from("\ufeffa\n\ud800b", "utf16le"), "FILE is not UTF-16LE (line 2)"],
+  [Buffer.from("{}", "utf16le"), UNMARKED],
+  [Buffer.from("{}", "utf16le").swap16(), UNMARKED],
+  [Buffer.from("[".repeat(100_000)), "FILE is not JSON (line 1): it is nested more than 500 deep"],
   [Buffer.from('{\n"a": 1,\n}'), "FILE is not JSON (line 3): remove the comma before }"],
-  [Buffer.from('{\n"token": secret\n}'), "FILE is not JSON (line 2): Unexpected token 's'"],
-  [Buffer.from('{\n"a":\n'), "FILE is not JSON (line 2): Unexpected end of JSON input"],
+  [Buffer.from('{\n"token": secret\n}'), "FILE is not JSON (line 2): invalid symbol"],
+  [Buffer.from('{\n"a":\n'), "FILE is not JSON (line 2): unexpected end of the text"],
 ])("invalid text is reported with file and line (%#)", (bytes, message) => {
   const read = () => parseJson(decodeText(bytes, "FILE"), "FILE");
   expect(read).toThrow(expect.objectContaining({ message }));

@@ -15,8 +15,11 @@ const DEFERRED = [
   "age-encryption/",
   "diff/",
   "jose/",
+  "jsonc-parser/",
   "msgpackr-extract/",
   "pino-pretty/",
+  "split2/",
+  "string-width/",
   "yaml/",
 ];
 const FILES_MAX = 20;
@@ -61,6 +64,18 @@ test("commands load the diff code only with --diff", async () => {
   for (const command of ["history key", "undo key --to 1 --dry-run"]) {
     expect([await loadsDiff(command), await loadsDiff(`${command} --diff`)]).toEqual([false, true]);
   }
+});
+
+test("commands load the packages for tables and import files only if they use them", async () => {
+  const { loadsOf } = await startCluster();
+  const packagesOf = async (command: string) => {
+    return ["jsonc-parser/", "split2/", "string-width/"].filter((await loadsOf(command)).isLoaded);
+  };
+  expect(await packagesOf("put key value")).toEqual([]);
+  expect(await packagesOf("get key -o table")).toEqual([]);
+  expect(await packagesOf("list -o json")).toEqual([]);
+  expect(await packagesOf("list -o table")).toEqual(["string-width/"]);
+  expect(await packagesOf("import json /dev/null")).toEqual(["jsonc-parser/", "split2/"]);
 });
 
 test("client commands that read no backup load none of the server's code", async () => {

@@ -10,5 +10,4 @@ export const SAVED_AS: readonly (readonly [name: string, save: (text: string) =>
   ["CR", (text) => Buffer.from(text.replaceAll("\n", "\r"))],
   ["UTF-16LE", (text) => Buffer.from(`\ufeff${windows(text)}`, "utf16le")],
   ["UTF-16BE", (text) => Buffer.from(`\ufeff${text}`, "utf16le").swap16()],
-  ["UTF-16 without a BOM", (text) => Buffer.from(text, "utf16le")],
 ];

@@ -4,7 +4,8 @@ import type { Decrypter } from "age-encryption";
 import { Meta } from "../../etcd/files/bolt-format.ts";
 import { MalformedError } from "../../lib/bytes.ts";
 import { bufferOf } from "../../lib/buffer.nodejs.ts";
-import { decodeText, readFileBytes } from "../../lib/text.nodejs.ts";
+import { readFileBytes } from "../../lib/read-input.nodejs.ts";
+import { decodeText } from "../../lib/text.nodejs.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 
 const AGE_HEADER = "age-encryption.org/";

@@ -1,10 +1,11 @@
 /** The connection settings that AWS's own tools read: a private CA, a proxy, and the endpoint. */
-import { readFile } from "node:fs/promises";
+import { createReadStream } from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import type { LookupFunction, Socket } from "node:net";
 import { getProfileName, parseKnownFiles } from "@smithy/core/config";
 import { decodePem } from "../../lib/pem.nodejs.ts";
+import { readAll } from "../../lib/read-input.nodejs.ts";
 import { endpointOf } from "./s3-settings.ts";
 
 export interface S3Connection {
@@ -33,7 +34,8 @@ export async function s3ConnectionOf(
     env["AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"] || profile["ignore_configured_endpoint_urls"];
   const bundle = env["AWS_CA_BUNDLE"] || profile["ca_bundle"];
   // A node calls this for each operation, so the read must not block Raft's thread.
-  const ca = bundle && decodePem(await readFile(bundle), bundle, "certificate");
+  const ca =
+    bundle && decodePem(await readAll(createReadStream(bundle), bundle), bundle, "certificate");
   const options = { proxyEnv: proxyVariables(env), lookup, ...(ca && { ca }) };
   return {
     requestHandler: {

@@ -1,10 +1,7 @@
 /** `quorate import`: imports keys from a file or from a running etcd. */
 import type { Command } from "commander";
-import { readConsulExport } from "../dumps/consul.ts";
 import { openValidatedDump } from "../dumps/dump-file.ts";
 import type { DumpReader } from "../dumps/dump-entry.ts";
-import { readJsonLines } from "../dumps/json-lines.ts";
-import { readRedisDump } from "../dumps/redis.ts";
 import { interruptible } from "../exit.ts";
 import { addEtcdImport } from "../etcd-import/command.ts";
 import { importKeys } from "../dumps/import-keys.ts";
@@ -15,21 +12,23 @@ interface Format {
   readonly name: string;
   readonly description: string;
   readonly notes: string;
-  readonly read: DumpReader;
+  /** Loads the reader, so that other commands start without it. */
+  readonly load: () => Promise<DumpReader>;
 }
 
 const formats: readonly Format[] = [
   {
     name: "json",
-    description: "Import the JSON lines that quorate export writes.",
+    description: "Import the output of quorate export, or of etcdctl get -w json.",
     notes: `
 Each line is an object with key, value, and optionally ttl_ms or ttl (seconds). For binary data, set
 key_encoding or encoding to base64. Objects may span lines, or be in one JSON array.
 
 Examples:
   quorate import json keys.jsonl
+  etcdctl get --prefix /app/ -w json | quorate import json -
   quorate export app/ -e http://old:4001 | quorate import json - -e http://new:4001`,
-    read: readJsonLines,
+    load: async () => (await import("../dumps/json-lines.ts")).readJsonLines,
   },
   {
     name: "consul",
@@ -37,7 +36,7 @@ Examples:
     notes: `
 Example:
   consul kv export app/ | quorate import consul -`,
-    read: readConsulExport,
+    load: async () => (await import("../dumps/consul.ts")).readConsulExport,
   },
   {
     name: "redis",
@@ -47,7 +46,7 @@ Hashes, lists and other types are skipped, as are all databases except database 
 
 Example:
   redis-cli --rdb dump.rdb && quorate import redis dump.rdb`,
-    read: readRedisDump,
+    load: async () => (await import("../dumps/redis.ts")).readRedisDump,
   },
 ];
 
@@ -60,7 +59,7 @@ Exit codes: 0 success; 2 usage error; 3 the file cannot be read, or the cluster 
 
 export function addImportCommand(program: Command): void {
   const group = program.command("import").description("Import keys from files or from etcd.");
-  for (const { name, description, notes, read } of formats) {
+  for (const { name, description, notes, load } of formats) {
     const command = group
       .command(name)
       .description(description)
@@ -70,7 +69,7 @@ export function addImportCommand(program: Command): void {
       .action((file: string, flags: CommonOptions) => {
         const hasDataOnStdin = isStandardInput(file);
         return withSession({ ...flags, hasDataOnStdin }, "write", async (session) => {
-          const found = await openValidatedDump(file, read);
+          const found = await openValidatedDump(file, await load());
           const warn = (text: string) => session.warn(hasDataOnStdin ? text : `${file}: ${text}`);
           return interruptible((signal) => importKeys({ ...session, warn }, found, signal));
         });

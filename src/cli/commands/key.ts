@@ -4,7 +4,7 @@ import type { Entry, PutOptions, ReadOptions, Value } from "../../client/index.t
 import { entryToJson, entryToListItem, displayValue, valueToJson } from "../output.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { withRawOption } from "../global-options.ts";
-import { readAll, standardInput } from "../input.ts";
+import { readStandardInput } from "../input.ts";
 import { keyArgument, readLeaseId, readTtl, integerParser, onlyOnce } from "../argument-parsers.ts";
 import {
   type CommonOptions,
@@ -104,7 +104,7 @@ function addPut(program: Command): void {
         const advice = `to store a file, use quorate put ${key} - < ${value.slice(1)}`;
         session.warn(`the value is the text ${value}; ${advice}`);
       }
-      const given = hasDataOnStdin ? await readAll(standardInput()) : value;
+      const given = hasDataOnStdin ? await readStandardInput() : value;
       return put(session, { key, value: given }, flags);
     });
   });
@@ -133,7 +133,7 @@ async function get(
     const when = past === undefined ? "" : ` at ${past}`;
     throw new CommandError(`there is no key ${key}${when}`, EXIT.no);
   }
-  if (ttl) output.lines([entryToListItem(found, { ttl })]);
+  if (ttl) await output.lines([entryToListItem(found, { ttl })]);
   else if (output.format === "raw") output.value(found.bytes);
   else output.print(displayValue(found.bytes), entryToJson(found));
 }

@@ -7,12 +7,12 @@ import { NOHUP } from "../exit.ts";
 import { locationWithoutLogin } from "../secrets.ts";
 import { variableWarnings } from "../variables.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
-import { readTextFile } from "../../lib/text.nodejs.ts";
 import { ignoredVariableWarnings } from "../../server/config/etcd/sources.ts";
 import {
   addSettings,
   type Config,
   formatAsFlags,
+  loadConfigFile,
   resolveConfig,
 } from "../../server/config/config.ts";
 import { variableOf } from "../../server/config/settings.ts";
@@ -39,9 +39,8 @@ export function addServeCommand(program: Command): void {
   addSettings(command)
     .addOption(file.env(variableOf("config")))
     .addHelpText("after", NOTES)
-    .action(({ config: path }: { readonly config?: string }, self: Command) => {
-      const text = path ? readTextFile(path, `--config ${path}`) : "";
-      const config = resolveConfig(self, path ? { path, text } : null);
+    .action(async ({ config: path }: { readonly config?: string }, self: Command) => {
+      const config = resolveConfig(self, path ? await loadConfigFile(path) : null);
       const { env } = process;
       return start(config, [...variableWarnings(program, env), ...ignoredVariableWarnings(env)]);
     });

@@ -2,11 +2,12 @@
 import type { Command } from "commander";
 import { QuorateError } from "../../client/error.ts";
 import { InputError } from "../../lib/input-error.ts";
-import { jsonOrNull, parseJson } from "../../lib/json.nodejs.ts";
-import { decodeText, readFileBytes, toUtf8 } from "../../lib/text.nodejs.ts";
+import { jsonOrNull } from "../../lib/json.nodejs.ts";
+import { readFileBytes } from "../../lib/read-input.nodejs.ts";
+import { toUtf8 } from "../../lib/text.nodejs.ts";
 import { onlyOnce, readName } from "../argument-parsers.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { isStandardInput, readAll, standardInput } from "../input.ts";
+import { isStandardInput, readStandardInput } from "../input.ts";
 import { repeatedFieldIn } from "../../lib/repeated-fields.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "../session.ts";
 
@@ -51,7 +52,7 @@ export function addTxnCommand(program: Command): void {
       const { file = "-" } = flags;
       const hasDataOnStdin = isStandardInput(file);
       const source = hasDataOnStdin ? "standard input" : `--file ${file}`;
-      const bytes = hasDataOnStdin ? await readAll(standardInput()) : readFileBytes(file, source);
+      const bytes = hasDataOnStdin ? await readStandardInput() : readFileBytes(file, source);
       const body = toUtf8(bytes, source);
       await withSession({ ...flags, hasDataOnStdin }, "write", (session) => {
         return txn(session, body, flags);
@@ -79,7 +80,7 @@ async function txn(
     return result.succeeded ? EXIT.done : EXIT.no;
   } catch (error) {
     if (!(error instanceof QuorateError) || error.status !== STATUS_BAD_REQUEST) throw error;
-    throw invalidTransaction(file, syntaxErrorIn(body) ?? error.message);
+    throw invalidTransaction(file, (await syntaxErrorIn(text)) ?? error.message);
   }
 }
 
@@ -90,9 +91,10 @@ function invalidTransaction(file: string, problem: string): CommandError {
 }
 
 /** Describes a syntax error with its line number, which the server does not report. */
-function syntaxErrorIn(body: Uint8Array): string | null {
+async function syntaxErrorIn(text: string): Promise<string | null> {
+  const { parseJson } = await import("../../lib/json-problem.ts");
   try {
-    parseJson(decodeText(body, "it"), "it");
+    parseJson(text.replace(/\r\n?/g, "\n"), "it");
     return null;
   } catch (error) {
     if (error instanceof InputError) return error.message;

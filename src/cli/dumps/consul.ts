@@ -1,10 +1,9 @@
 /** Reads what `consul kv export` writes: an array of keys, with their values in base64. */
-import { buffer } from "node:stream/consumers";
 import { InputError } from "../../lib/input-error.ts";
-import { decodeText } from "../../lib/text.nodejs.ts";
+import { decodeStream } from "../../lib/text.nodejs.ts";
 import type { DumpEntry } from "./dump-entry.ts";
+import { entryPlaces, parseWholeJson, readWholeText } from "./json-document.ts";
 import { decodeField } from "./json-lines.ts";
-import { entryLineNumbers, parseWholeJson } from "./json-values.ts";
 
 /** Consul's HTTP API adds these counters to an entry. They have no meaning in another store. */
 const COUNTERS = /^(Lock|Create|Modify)Index$/;
@@ -14,13 +13,13 @@ export async function* readConsulExport(
   bytes: AsyncIterable<Uint8Array>,
   source: string,
 ): AsyncGenerator<DumpEntry> {
-  const text = decodeText(await buffer(bytes), source);
+  const text = await readWholeText(decodeStream(bytes, source), source);
   const entries = text.trimStart().startsWith("{") ? null : parseWholeJson(text, source);
   if (!Array.isArray(entries)) {
     const advice = "for the output of quorate export, use quorate import json";
     throw new InputError(`the input is not a Consul KV export: ${advice}`);
   }
-  const lines = entryLineNumbers(text);
+  const placeOf = entryPlaces(text);
   for (const [at, entry] of (entries as readonly unknown[]).entries()) {
     // The HTTP API capitalizes the names, and has null for an empty value.
     const { Key, Value, ...fields } = (entry ?? {}) as Readonly<Record<string, unknown>>;
@@ -28,7 +27,7 @@ export async function* readConsulExport(
     const key = decodeField(name);
     const value = decodeField(encoded === null ? "" : encoded, "base64");
     if (key === null || key.length === 0 || value === null) {
-      yield { skipped: `entry ${at + 1} (line ${lines[at]}) has no key, or no value in base64` };
+      yield { skipped: `${placeOf(at)} has no key, or no value in base64` };
       continue;
     }
     const dropped = Object.entries(others)

@@ -1,9 +1,10 @@
 /** Opens a file to import, and checks all of it before the first key is written. */
 import { Buffer } from "node:buffer";
 import { createReadStream, statSync } from "node:fs";
-import { pipeline, Readable } from "node:stream";
+import { pipeline, type Readable } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { InputError } from "../../lib/input-error.ts";
+import { checkSize, MIB } from "../../lib/read-input.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { isStandardInput, standardInput } from "../input.ts";
 import type { DumpReader, DumpEntry } from "./dump-entry.ts";
@@ -12,6 +13,8 @@ import type { DumpReader, DumpEntry } from "./dump-entry.ts";
 const GZIP = "1f8b";
 const OTHER_COMPRESSIONS = { zstd: "28b52ffd", xz: "fd377a58", bzip2: "425a68", zip: "504b0304" };
 const SIGNATURE_BYTES = 4;
+/** The limit for input from a pipe or a device, which is kept in memory. */
+const PIPE_BYTES_MAX = 4096 * MIB;
 
 /**
  * Reads the file once to check it, and returns a second pass over its keys. Only a pipe, which
@@ -21,14 +24,21 @@ export async function openValidatedDump(
   file: string,
   read: DumpReader,
 ): Promise<AsyncIterable<DumpEntry>> {
-  const open = await reopenable(file).catch((error: unknown) => {
-    throw commandError(file, error);
-  });
   const source = isStandardInput(file) ? "standard input" : file;
+  let pipe: Readable | null;
+  try {
+    pipe = openPipe(file);
+  } catch (error) {
+    throw commandError(file, error);
+  }
+  const open = pipe === null ? () => createReadStream(file) : replayable(pipe, source);
   async function* pass(): AsyncGenerator<DumpEntry> {
     try {
       yield* read(await decompressed(open, source), source);
+      // The writer would fail if the pipe were closed before its end.
+      if (pipe !== null) for await (const _ of open());
     } catch (error) {
+      pipe?.destroy();
       throw commandError(file, error);
     }
   }
@@ -65,12 +75,25 @@ async function* gunzipped(
   }
 }
 
-async function reopenable(file: string): Promise<() => AsyncIterable<Uint8Array>> {
-  const isStdin = isStandardInput(file);
-  if (!isStdin && statSync(file).isFile()) return () => createReadStream(file);
-  const chunks: Uint8Array[] = [];
-  for await (const chunk of isStdin ? standardInput() : createReadStream(file)) chunks.push(chunk);
-  return () => Readable.from(chunks);
+/** Returns null for a regular file. */
+function openPipe(file: string): Readable | null {
+  if (isStandardInput(file)) return standardInput();
+  return statSync(file).isFile() ? null : createReadStream(file);
+}
+
+/** Reads the pipe only on demand, so that wrong input is refused before it fills the memory. */
+function replayable(pipe: Readable, source: string): () => AsyncIterable<Uint8Array> {
+  const rest: AsyncIterator<Uint8Array> = pipe[Symbol.asyncIterator]();
+  const chunks: Promise<IteratorResult<Uint8Array>>[] = [];
+  return async function* () {
+    for (let at = 0, length = 0; ; at++) {
+      const next = await (chunks[at] ??= rest.next());
+      if (next.done === true) return;
+      length += next.value.length;
+      checkSize(length, `${source}, which is not a regular file,`, PIPE_BYTES_MAX);
+      yield next.value;
+    }
+  };
 }
 
 function commandError(file: string, error: unknown): unknown {

@@ -1,10 +1,10 @@
-/** Reads the JSON lines that `quorate export` writes: one object with a key and value per line. */
+/** Reads the JSON lines that `quorate export` writes, and the output of `etcdctl get -w json`. */
 import { Buffer } from "node:buffer";
+import { InputError } from "../../lib/input-error.ts";
 import { parseDuration, type TimeUnit, UNIT_MS } from "../../lib/parse.ts";
 import type { DumpEntry, DumpKey } from "./dump-entry.ts";
-import { readJsonValues } from "./json-values.ts";
-
-type Fields = Readonly<Record<string, unknown>>;
+import { etcdEntriesOf, type Fields, isEtcdEntry, isObject } from "./etcdctl-json.ts";
+import { type JsonValue, readJsonValues } from "./json-values.ts";
 
 const FIELDS = new Set([
   ..."key key_encoding value encoding ttl ttl_ms".split(" "),
@@ -13,28 +13,59 @@ const FIELDS = new Set([
 ]);
 
 const EXPECTED = 'each entry must look like {"key": "a", "value": "1"}';
+/** A file that begins with this many invalid entries is refused without reading the rest. */
+const INVALID_AT_START_MAX = 10_000;
 
 /** Yields the entries of a sequence of JSON objects, or of one array of them. */
 export async function* readJsonLines(
   bytes: AsyncIterable<Uint8Array>,
   source: string,
 ): AsyncGenerator<DumpEntry> {
+  /** The problems of the entries so far. Null after the first valid entry. */
+  let problems: string[] | null = [];
   for await (const found of readJsonValues(bytes, source)) {
-    yield withLocation(found.place, "problem" in found ? found.problem : parseEntry(found.value));
+    for (const entry of entriesOf(found)) {
+      if (!("skipped" in entry)) problems = null;
+      else if (problems?.push(entry.skipped) === INVALID_AT_START_MAX) {
+        const problem = `the first ${INVALID_AT_START_MAX} entries of ${source} are invalid`;
+        throw new InputError(`${problem}, so nothing is imported: ${problems[0]}`);
+      }
+      yield entry;
+    }
   }
 }
 
-function withLocation(place: string, found: DumpKey | string): DumpEntry {
-  if (typeof found === "string") return { skipped: `${place}: ${found}` };
-  return found.warning === undefined ? found : { ...found, warning: `${place}: ${found.warning}` };
+function entriesOf(found: JsonValue): readonly DumpEntry[] {
+  if ("problem" in found) return [withLocation(found.place, found.problem)];
+  const kvs = etcdEntriesOf(found.value);
+  if (kvs === null) return [withLocation(found.place, parseEntry(found.value))];
+  return kvs.map((entry, at) => {
+    return withLocation(() => `${found.place()}, entry ${at + 1} of "kvs"`, parseEtcdEntry(entry));
+  });
+}
+
+function withLocation(place: () => string, found: DumpKey | string): DumpEntry {
+  if (typeof found === "string") return { skipped: `${place()}: ${found}` };
+  const { warning } = found;
+  return warning === undefined ? found : { ...found, warning: `${place()}: ${warning}` };
 }
 
 /** Returns the key of an entry, or an error message if the entry is invalid. */
 function parseEntry(entry: unknown): DumpKey | string {
-  if (typeof entry !== "object" || entry === null || Array.isArray(entry)) {
-    return `this is not a JSON object: ${EXPECTED}`;
+  if (!isObject(entry)) return `this is not a JSON object: ${EXPECTED}`;
+  return isEtcdEntry(entry) ? parseEtcdEntry(entry) : parseFields(entry);
+}
+
+function parseEtcdEntry(entry: Fields): DumpKey | string {
+  if (!("value" in entry)) {
+    return '"value" is missing: import the whole output of etcdctl get, without --keys-only';
   }
-  const json = entry as Fields;
+  const found = parseFields({ key_encoding: "base64", encoding: "base64", ...entry });
+  if (typeof found !== "string") return found;
+  return `${found} (an entry with etcd's fields is base64, unless it has an "encoding")`;
+}
+
+function parseFields(json: Fields): DumpKey | string {
   const unknown = Object.keys(json).find((name) => !FIELDS.has(name));
   if (unknown !== undefined) return unknownFieldMessage(json, unknown);
   const key = decodeField(json["key"], json["key_encoding"]);
@@ -63,7 +94,7 @@ function parseTtl(time: unknown, unit: TimeUnit): number | null {
 /** Names the right command if the entry comes from another tool. */
 function unknownFieldMessage(json: Fields, field: string): string {
   if ("header" in json) {
-    return "this is the output of etcdctl: use quorate import etcd --from <url>";
+    return "this is not the output of etcdctl get -w json";
   }
   const problem = `the field "${field}" is unknown`;
   if ("flags" in json || ("Key" in json && "Flags" in json)) {

@@ -3,7 +3,7 @@ import { readFileSync, statSync } from "node:fs";
 import type { Ignore } from "ignore";
 import { VALUE_BYTES_MAX } from "../../core/kv/mvcc/key.ts";
 import { byteStringToText } from "../../lib/buffer.nodejs.ts";
-import { uncheckedUtf8 } from "../../lib/text.nodejs.ts";
+import { decodeLeniently } from "../../lib/text.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { pluralize } from "../units.ts";
 import { type Folder, parentOf } from "./folder.ts";
@@ -48,7 +48,7 @@ function readRules(folder: Folder, name: string): string | null {
       throw new CommandError(text, EXIT.failed);
     }
     // Git accepts any bytes, so a comment in another encoding is no error.
-    return uncheckedUtf8(readFileSync(path), folder.display(name)).toString().replace(/\r/g, "\n");
+    return decodeLeniently(readFileSync(path), folder.display(name)).replace(/\r/g, "\n");
   } catch (error) {
     const { message } = folder.failure("read", name, error);
     throw new CommandError(`${message}; fix it, or add --include-ignored`, EXIT.failed);

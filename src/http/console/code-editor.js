@@ -1,6 +1,6 @@
 /** CodeMirror and the parsers. They are loaded only when editing is enabled. */
 import { defaultKeymap, historyKeymap } from "./lib/codemirror-commands.js";
-import { json, jsonLanguage } from "./lib/codemirror-lang-json.js";
+import { json } from "./lib/codemirror-lang-json.js";
 import { yaml } from "./lib/codemirror-lang-yaml.js";
 import { bracketMatching, HighlightStyle, syntaxHighlighting } from "./lib/codemirror-language.js";
 import { openSearchPanel, searchKeymap } from "./lib/codemirror-search.js";
@@ -50,17 +50,6 @@ const theme = EditorView.theme({
   ".cm-searchMatch": { background: "var(--amber-soft)" },
   ".cm-searchMatch-selected": { outline: "2px solid var(--amber-bar)" },
 });
-
-/** The offset of the first syntax error, if there is one. Not every browser reports it. */
-export function jsonErrorOffset(text) {
-  try {
-    jsonLanguage.parser.configure({ strict: true }).parse(text);
-    return undefined;
-  } catch (error) {
-    const [, offset] = /^No parse at (\d+)/.exec(error.message) ?? [];
-    return offset && Math.min(Number(offset), text.trimEnd().length);
-  }
-}
 
 /** Creates an editor in `host`. Its text is exact, with all line endings. */
 export function createEditor(host, { text, onInput }) {

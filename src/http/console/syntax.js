@@ -95,8 +95,7 @@ function syntaxError(draft, { syntax, needsCollection }) {
 }
 
 function problemInJson(text) {
-  const error = jsonError(text);
-  return error && jsonProblem(text, error, codeEditor?.jsonErrorOffset(text));
+  return jsonError(text) && jsonProblem(text);
 }
 
 function jsonError(text) {

@@ -1,4 +1,5 @@
 /** Parses and indents JSON without rounding its numbers, or changing its strings. */
+import { type Node, type ParseError, parseTree } from "jsonc-parser";
 
 /** The source text of a scalar, or an object or array. The names in an array are its indexes. */
 export type JsonNode =
@@ -8,7 +9,6 @@ export type JsonNode =
       readonly entries: readonly (readonly [name: string, node: JsonNode])[];
     };
 
-const TOKEN = /"(?:[^"\\]|\\.)*"|[{}[\]]|[^\s{}[\],:"]+/g;
 /** Deeper documents are shown as text, as rendering them would overflow the stack. */
 const DEPTH_MAX = 100;
 
@@ -20,26 +20,30 @@ export function looksLikeJson(text: string): boolean {
 /** Parses a JSON object or array. Returns undefined for any other text. */
 export function jsonTree(text: string): JsonNode | undefined {
   if (!looksLikeJson(text)) return undefined;
+  const json = text.replace(/^\ufeff/, "");
+  const errors: ParseError[] = [];
   try {
-    JSON.parse(text.replace(/^\ufeff/, ""));
-    return nodeOf((text.match(TOKEN) ?? []).toReversed(), 0);
+    const root = parseTree(json, errors, { disallowComments: true });
+    return root === undefined || errors.length > 0 ? undefined : nodeOf(json, root, 0);
   } catch {
+    // The text is nested too deeply for `nodeOf`, or for the parser's stack.
     return undefined;
   }
 }
 
-function nodeOf(tokens: string[], depth: number): JsonNode {
-  const token = tokens.pop() ?? "";
-  if (token !== "{" && token !== "[") return token;
+function nodeOf(json: string, node: Node, depth: number): JsonNode {
+  if (node.children === undefined) return sourceOf(json, node);
   if (depth === DEPTH_MAX) throw new RangeError("too deep");
-  const brackets = token === "{" ? "{}" : "[]";
-  const entries: [string, JsonNode][] = [];
-  while (tokens.at(-1) !== brackets[1]) {
-    const name = token === "{" ? (tokens.pop() ?? "").slice(1, -1) : String(entries.length);
-    entries.push([name, nodeOf(tokens, depth + 1)]);
-  }
-  tokens.pop();
-  return { brackets, entries };
+  const entries = node.children.map((child, at) => {
+    if (node.type === "array") return [String(at), nodeOf(json, child, depth + 1)] as const;
+    const [name, value] = child.children as [Node, Node];
+    return [sourceOf(json, name).slice(1, -1), nodeOf(json, value, depth + 1)] as const;
+  });
+  return { brackets: node.type === "array" ? "[]" : "{}", entries };
+}
+
+function sourceOf(json: string, { offset, length }: Node): string {
+  return json.slice(offset, offset + length);
 }
 
 /** Formats a tree with one field on each line. */

@@ -5,8 +5,7 @@
 import { existsSync } from "node:fs";
 import { type Command, Option } from "commander";
 import { InputError } from "../../lib/input-error.ts";
-import { parseJson } from "../../lib/json.nodejs.ts";
-import { trimEnvValue } from "../../lib/text.nodejs.ts";
+import { readTextFile, trimEnvValue } from "../../lib/text.nodejs.ts";
 import { lineAt } from "../../lib/text.ts";
 import { withScheme } from "../../client/endpoint.ts";
 import { normalizeUrl } from "../../lib/url.nodejs.ts";
@@ -103,6 +102,15 @@ export function invalidValue({ text, where }: RawSetting, must: string | undefin
 interface ConfigFile {
   readonly path: string;
   readonly text: string;
+  /** The text, parsed as JSON. */
+  readonly content: unknown;
+}
+
+/** Rejects with InputError. */
+export async function loadConfigFile(path: string): Promise<ConfigFile> {
+  const text = readTextFile(path, `--config ${path}`);
+  const { parseJson } = await import("../../lib/json-problem.ts");
+  return { path, text, content: parseJson(text, path) };
 }
 
 /** An election timeout must survive a few lost heartbeats. */
@@ -359,8 +367,7 @@ function checkFounders(
 }
 
 /** Parses a configuration file into unparsed setting values, keyed by flag name. */
-function readFile({ path, text }: ConfigFile): ReadonlyMap<string, string> {
-  const content = parseJson(text, path);
+function readFile({ path, text, content }: ConfigFile): ReadonlyMap<string, string> {
   if (typeof content !== "object" || content === null || Array.isArray(content)) {
     throw new ConfigError(`${path} must contain an object such as {"name": "n1"}`);
   }

@@ -1,8 +1,9 @@
 /** Self-signed certificates for `--auto-tls`. They provide encryption, but no authentication. */
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { existsSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { createDirectory, syncIfSupported } from "../../lib/files.nodejs.ts";
+import { readFileBytes } from "../../lib/read-input.nodejs.ts";
 import { urlHostname, isValidForAnyHost } from "../../lib/tls.nodejs.ts";
 import type { Config } from "../config/config.ts";
 import { asAddress } from "../config/values.ts";
@@ -111,7 +112,7 @@ async function create(
   for (const path of paths.filter(existsSync)) {
     // `copyFileSync` needs chmod, which some folders refuse.
     const old = join(dirname(path), `old-${basename(path)}`);
-    writeFileSync(old, readFileSync(path), { mode: statSync(path).mode });
+    writeFileSync(old, readFileBytes(path), { mode: statSync(path).mode });
     syncIfSupported(old);
   }
   for (const path of paths) renameSync(`${path}.tmp`, path);
@@ -122,8 +123,8 @@ async function create(
 /** Returns null unless the files are a matching pair that needs no renewal. */
 function loadValidCertificate({ cert, key }: Pair, config: Config): X509Certificate | null {
   try {
-    const certificate = new X509Certificate(readFileSync(cert));
-    if (!certificate.checkPrivateKey(createPrivateKey(readFileSync(key)))) return null;
+    const certificate = new X509Certificate(readFileBytes(cert));
+    if (!certificate.checkPrivateKey(createPrivateKey(readFileBytes(key)))) return null;
     return isRenewalDue(certificate, config) ? null : certificate;
   } catch {
     // A file is missing, or a power loss has left it incomplete.

@@ -10,7 +10,7 @@ import {
 import { type PemKind, readPemFile } from "../../lib/pem.nodejs.ts";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { InputError } from "../../lib/input-error.ts";
-import { readFileBytes } from "../../lib/text.nodejs.ts";
+import { readFileBytes } from "../../lib/read-input.nodejs.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import { pemBlock, trustAnchor } from "./trust.ts";
 import { isInDate, nameIn, validitiesOf, type Validity } from "./validity.ts";

@@ -257,7 +257,7 @@ test("an error names the variable or file key that has the invalid value", () =>
 
 test.each([
   ["{", "q.json is not JSON (line 1)"],
-  ["name: n1\n", "q.json is not JSON (line 1): Unexpected token 'a'"],
+  ["name: n1\n", "q.json is not JSON (line 1): invalid symbol"],
   ['{"name": "data_dir",\n"data_dir": "x"}', 'key "data_dir" (line 2): did you mean data-dir?'],
   [{ "data-dir": ["a", "b"] }, '"data-dir" in q.json must be text or a number'],
   [[], 'q.json must contain an object such as {"name": "n1"}'],

@@ -4,7 +4,7 @@ import { existsSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { createDirectory, syncIfSupported } from "../../../lib/files.nodejs.ts";
 import { type PemKind, readPemFile } from "../../../lib/pem.nodejs.ts";
-import { parseJson } from "../../../lib/json.nodejs.ts";
+import { parseJson } from "../../../lib/json-problem.ts";
 import { readTextFile } from "../../../lib/text.nodejs.ts";
 import {
   type CertificateAndKey,
