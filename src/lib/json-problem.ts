@@ -1,10 +1,7 @@
 /** Explains a syntax error in JSON that a person wrote. The console shares this file. */
-import { type JSONVisitor, printParseErrorCode, visit } from "jsonc-parser";
+import { type ParseErrorCode, printParseErrorCode, visit } from "jsonc-parser";
 import { InputError } from "./input-error.ts";
 import { lineAt } from "./text.ts";
-
-/** The parser is recursive, so a deeper text could overflow the stack. */
-const DEPTH_MAX = 500;
 
 /** Throws InputError with the line of a syntax error. */
 export function parseJson(text: string, source: string): unknown {
@@ -29,30 +26,16 @@ export function jsonProblem(text: string): { line: number; why: string } {
 }
 
 function firstError(text: string): { offset: number; why: string } {
-  let found = { offset: 0, why: "invalid syntax" };
-  let depth = 0;
-  // Only an exception stops the parser.
-  const stop = (offset: number, why: string): never => {
-    found = { offset, why };
-    throw new SyntaxError(why);
-  };
-  const enter = (offset: number): void => {
-    if (++depth > DEPTH_MAX) stop(offset, `it is nested more than ${DEPTH_MAX} deep`);
-  };
-  const leave = (): void => {
-    depth--;
-  };
-  const visitor: JSONVisitor = {
-    onObjectBegin: enter,
-    onArrayBegin: enter,
-    onObjectEnd: leave,
-    onArrayEnd: leave,
-    onError: (code, offset) => stop(offset, toWords(printParseErrorCode(code))),
+  // The parser is recursive, so its stack may overflow before it reaches the error.
+  let found = { offset: 0, why: "it is nested too deeply" };
+  const onError = (code: ParseErrorCode, offset: number): never => {
+    found = { offset, why: toWords(printParseErrorCode(code)) };
+    throw new SyntaxError(found.why);
   };
   try {
-    visit(text, visitor, { disallowComments: true });
-  } catch (error) {
-    if (!(error instanceof SyntaxError)) throw error;
+    visit(text, { onError }, { disallowComments: true });
+  } catch {
+    // Only an exception stops the parser at the first error.
   }
   return found;
 }

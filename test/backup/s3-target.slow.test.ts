@@ -403,6 +403,14 @@ test("a CA bundle that was saved as UTF-16 gives the same certificates", async (
   expect(requestHandler.httpsAgent.options.ca).toBe(pem);
 });
 
+test.each(["AWS_CA_BUNDLE", "AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE"])(
+  "an endless file as %s is refused",
+  async (name) => {
+    vi.stubEnv(name, "/dev/zero");
+    await expect(s3ConnectionOf(1_000)).rejects.toThrow("/dev/zero is larger than the limit");
+  },
+);
+
 test("a node's backups resolve the endpoint through its resolver", async () => {
   const lookup = (host, _options, done) => setImmediate(() => done(new Error(`asked for ${host}`)));
   const backupTo = "s3://bucket/kv?endpoint=http://localhost:1";

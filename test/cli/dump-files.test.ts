@@ -89,7 +89,7 @@ test.each([
   [readJsonLines, `\n[${line("")},\n]`, "FILE is not JSON (line 4)"],
   [readJsonLines, Buffer.from(`${line("")}{"key":"ö"}\n`, "latin1"), "FILE is not UTF-8 (line 2)"],
   [readJsonLines, Buffer.from(line(""), "utf16le"), "UTF-16 without a byte order mark"],
-  [readJsonLines, "[".repeat(1_000), "(line 1): it is nested more than 500 deep"],
+  [readJsonLines, "[".repeat(50_000), "(line 1): it is nested too deeply"],
 ])("an unreadable file is rejected with the cause (%#)", async (read, file, expected) => {
   await expect(found(read, file)).rejects.toThrow(expected);
 });

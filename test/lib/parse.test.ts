@@ -43,7 +43,7 @@ test.each([
   [Buffer.from("\ufeffa\n\ud800b", "utf16le"), "FILE is not UTF-16LE (line 2)"],
   [Buffer.from("{}", "utf16le"), UNMARKED],
   [Buffer.from("{}", "utf16le").swap16(), UNMARKED],
-  [Buffer.from("[".repeat(100_000)), "FILE is not JSON (line 1): it is nested more than 500 deep"],
+  [Buffer.from("[".repeat(100_000)), "FILE is not JSON (line 1): it is nested too deeply"],
   [Buffer.from('{\n"a": 1,\n}'), "FILE is not JSON (line 3): remove the comma before }"],
   [Buffer.from('{\n"token": secret\n}'), "FILE is not JSON (line 2): invalid symbol"],
   [Buffer.from('{\n"a":\n'), "FILE is not JSON (line 2): unexpected end of the text"],

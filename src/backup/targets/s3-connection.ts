@@ -1,9 +1,11 @@
 /** The connection settings that AWS's own tools read: a private CA, a proxy, and the endpoint. */
 import { createReadStream } from "node:fs";
+import { stat } from "node:fs/promises";
 import http from "node:http";
 import https from "node:https";
 import type { LookupFunction, Socket } from "node:net";
 import { getProfileName, parseKnownFiles } from "@smithy/core/config";
+import { InputError } from "../../lib/input-error.ts";
 import { decodePem } from "../../lib/pem.nodejs.ts";
 import { readAll } from "../../lib/read-input.nodejs.ts";
 import { endpointOf } from "./s3-settings.ts";
@@ -20,12 +22,21 @@ export interface S3Connection {
   readonly isVirtualHosted: boolean;
 }
 
-/** Rejects if the CA bundle cannot be read, or the profile's endpoint is invalid. */
+/** These variables name files that the SDK reads without any limit. */
+const FILE_VARIABLES = [
+  "AWS_CONFIG_FILE",
+  "AWS_SHARED_CREDENTIALS_FILE",
+  "AWS_WEB_IDENTITY_TOKEN_FILE",
+  "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
+];
+
+/** Rejects if a file is too large, the CA bundle is unreadable, or the endpoint is invalid. */
 export async function s3ConnectionOf(
   idleTimeoutMs: number,
   lookup?: LookupFunction,
 ): Promise<S3Connection> {
   const { env } = process;
+  for (const name of FILE_VARIABLES) await refuseLargeFile(env[name] ?? "");
   const sections = await parseKnownFiles({ ignoreCache: true });
   const profile = sections[getProfileName({})] ?? {};
   const services = sections[`services.${profile["services"]}`] ?? {};
@@ -48,6 +59,16 @@ export async function s3ConnectionOf(
     isVirtualHosted:
       profile["s3.addressing_style"] === "virtual" || env["AWS_S3_FORCE_PATH_STYLE"] === "false",
   };
+}
+
+async function refuseLargeFile(path: string): Promise<void> {
+  try {
+    // A pipe can be read only once.
+    if (!(await stat(path)).isFIFO()) await readAll(createReadStream(path), path);
+  } catch (error) {
+    // The SDK decides whether it needs a file that cannot be read.
+    if (error instanceof InputError) throw error;
+  }
 }
 
 /** Unlike Node.js, AWS's tools take a proxy without a scheme, and exempt a name's subdomains. */
