@@ -24,7 +24,7 @@ import { DivergenceCheck } from "../../../src/service/cluster/divergence.ts";
 import type { ConsistencyCheck } from "../../../src/service/cluster/consistency-check.ts";
 import { KvService, type KvServiceDeps, type ServedNode } from "../../../src/service/kv-service.ts";
 import { LeaderWatch } from "../../../src/service/cluster/leader-watch.ts";
-import { type PeerCalls } from "../../../src/net/peer/wire/peer-calls.ts";
+import { PEER_CALLS, type PeerCalls } from "../../../src/net/peer/wire/peer-calls.ts";
 import { PeerCallError } from "../../../src/net/peer/sending/peer-link.ts";
 import { STREAMED_CALL_BYTES_MAX } from "../../../src/net/peer/wire/protocol.ts";
 import { timeoutsFor } from "../../../src/lib/timeouts.ts";
