@@ -195,6 +195,8 @@ describe("an old revision", () => {
     });
     // The history exceeds its size limit, so the leader compacts it.
     compactionDue.mockRestore();
+    // The leader first needs the limits of all members, and the lab runs no rounds.
+    service.memberSettings.onRound(service.leadership.term, []);
     await eventually(() => expect(store.historyBytes).toBeLessThanOrEqual(10_000));
     expect(await errorOf(service.reads.get(key, 2, linearizable()))).toMatchObject({
       code: "REVISION_COMPACTED",
