@@ -9,6 +9,7 @@ export const PARAMETERS: Readonly<Record<string, string>> = {
     "while clock drift stays within the leader's configured bound, and linearizable if none is " +
     "configured; stale: reads the node's local state, even without a leader",
   count_only: "return only the number of keys",
+  create_only: "fail if the name is in use",
   cursor: "the cursor from the previous page; all other parameters must match the first request",
   delimiter: "group keys that continue past this delimiter into one prefix",
   end: "the end of the range (exclusive)",

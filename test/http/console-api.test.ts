@@ -94,3 +94,16 @@ test("the OpenAPI document has the security schemes for the Authorize button", a
   expect(security).toEqual([{}, { password: [] }, { token: [] }]);
   expect(paths["/livez"].get.security).toEqual([]);
 });
+
+test("`create_only` creates a user with its roles, or changes nothing", async () => {
+  const create = async (path: string, body: object) =>
+    JSON.parse((await site.send(`/v1/${path}?create_only`, { method: "PUT", body })).text);
+  const permissions = [{ right: "read", prefix: "a/" }];
+  expect((await create("users/ann", { roles: ["app"] })).code).toBe("ROLE_NOT_FOUND");
+  expect(await create("roles/app", { permissions })).toMatchObject({ permissions });
+  expect(await create("users/ann", { roles: ["app"] })).toMatchObject({ roles: ["app"] });
+  expect((await create("users/ann", { roles: [] })).code).toBe("USER_EXISTS");
+  expect((await create("roles/app", {})).code).toBe("ROLE_EXISTS");
+  expect(JSON.parse((await site.send("/v1/users/ann")).text).roles).toEqual(["app"]);
+  expect(JSON.parse((await site.send("/v1/roles/app")).text)).toMatchObject({ permissions });
+});

@@ -419,6 +419,7 @@ export const errors: Readonly<Record<string, readonly Case[]>> = {
   putUser: [
     { url: USER.url, status: 400, body: { password: "" } },
     { url: USER.url, status: 404, body: { roles: ["none"] } },
+    { url: `${USER.url}?create_only`, status: 409, body: {}, before: [USER] },
   ],
   patchUser: [
     { url: USER.url, status: 400, body: { grant: "a", revoke: "b" } },
@@ -432,6 +433,7 @@ export const errors: Readonly<Record<string, readonly Case[]>> = {
   listRoles: [{ url: "/v1/roles?all", status: 400 }],
   getRole: [{ url: "/v1/roles/none", status: 404 }],
   putRole: [
+    { url: `${ROLE.url}?create_only`, status: 409, body: {}, before: [ROLE] },
     { url: ROLE.url, status: 400, body: { permissions: [{ right: "read" }] } },
     { url: ROLE.url, status: 400, body: { permissions: [{ right: "read", key: "" }] } },
     {

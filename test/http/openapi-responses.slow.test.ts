@@ -175,7 +175,7 @@ describe("during startup and shutdown", () => {
     const options = { url, ...(body !== undefined && { body }) };
     const early = await callOperation(starting, one, options);
     for (const name of Object.keys(early.headers)) seen.add(name);
-    const isOwn = one.operation.tag === "the node" && !/status|overview|readyz/.test(url);
+    const isOwn = one.operation.tag === "the node" && !/sign-in|status|overview|readyz/.test(url);
     expect(early.status).toBe(isOwn ? 200 : 503);
     await callOperation(stopping, one, options);
   });

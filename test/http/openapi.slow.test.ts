@@ -99,13 +99,8 @@ describe("the OpenAPI document", () => {
   test("lists every error code that a route can return", () => {
     const documented = new Set(OPERATIONS.flatMap(({ errors }) => errors));
     const missing = Object.keys(STATUS_CODES).filter((code) => !documented.has(code as never));
-    // The last three occur only in etcd's user API.
-    expect(missing).toEqual([
-      "METHOD_NOT_ALLOWED",
-      "AUTH_NOT_ENABLED",
-      "USER_EXISTS",
-      "ROLE_EXISTS",
-    ]);
+    // The last occurs only in etcd's user API.
+    expect(missing).toEqual(["METHOD_NOT_ALLOWED", "AUTH_NOT_ENABLED"]);
   });
 
   test("describes no unused parameter", () => {

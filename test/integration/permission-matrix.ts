@@ -151,6 +151,7 @@ export const httpRows: Readonly<Record<string, readonly HttpRow[]>> = {
   getDocsSwaggerUiBundleJs: [[OPEN, "/docs/swagger-ui-bundle.js"]],
   getDocsSwaggerUiCss: [[OPEN, "/docs/swagger-ui.css"]],
   getUi: [[OPEN, "/ui"]],
+  getUiSignIn: [[OPEN, "/ui/sign-in"]],
   getUiFile: [[OPEN, "/ui/main.js"]],
 };
 

@@ -44,6 +44,7 @@ const member = z.strictObject({
 const overview = component("Overview", "The cluster, as seen by this node. Null means unknown.", {
   answered_by: z.string(),
   time: z.iso.datetime(),
+  auth_revision: count.nullable().describe("increases when users, roles or authentication change"),
   health: z.strictObject({
     state: z.enum(["healthy", "degraded", "no_majority"]),
     text: z.string().describe("a human-readable summary"),
@@ -92,12 +93,17 @@ export function overviewRoute(gate: Gate, about: NodeInfo): NodeRoute {
       // The members refuse a removed node, to which they would all seem to be down.
       if (gate.removed !== null) throw new ServiceError("MEMBER_REMOVED", gate.removed);
       if (found === null) throw gate.notStarted();
-      return jsonResponse(serializeOverview(found, about.cluster()));
+      const authRevision = gate.service?.users.status.revision ?? null;
+      return jsonResponse(serializeOverview(found, about.cluster(), authRevision));
     },
   });
 }
 
-function serializeOverview(found: Overview, clusterId: string | null): z.input<typeof overview> {
+function serializeOverview(
+  found: Overview,
+  clusterId: string | null,
+  authRevision: number | null,
+): z.input<typeof overview> {
   const { health, store } = found;
   const reports = found.members.flatMap(({ report }) => report ?? []);
   const sum = (values: readonly number[]) => rounded(values.reduce((a, b) => a + b, 0));
@@ -105,6 +111,7 @@ function serializeOverview(found: Overview, clusterId: string | null): z.input<t
   return {
     answered_by: found.answeredBy,
     time: new Date().toISOString(),
+    auth_revision: authRevision,
     health: { state: health.state, text: health.text, may_fail: health.mayFail },
     cluster: {
       id: clusterId,

@@ -1,8 +1,10 @@
 /** Serves the console. Its files are in `src/http/console`. */
+import { z } from "zod";
 import type { Gate } from "../../service/gate.ts";
 import { memberOrigins } from "../access.ts";
 import { assetHandler, FILE_HEADERS, withConnectSources } from "../static-responses.ts";
-import { COMMON_ERRORS, text } from "../openapi/common.ts";
+import { COMMON_ERRORS, component, json, NOT_SERVING_ERRORS, text } from "../openapi/common.ts";
+import { jsonResponse } from "../responses.ts";
 import { pathOf, urlOf } from "../url.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
 
@@ -10,6 +12,11 @@ const FILES = "/ui/";
 const index = assetHandler("index.html");
 /** Cached handlers by file name. Missing files are not cached, which bounds the map. */
 const served = new Map<string, ReturnType<typeof assetHandler>>();
+
+const signIn = component("SignIn", "What the console needs to know before a user has signed in.", {
+  required: z.boolean().describe("whether authentication is enabled"),
+  origins: z.array(z.string()).describe("the origins of the other members' client URLs"),
+});
 
 /** The files contain no data, so they are public. The console signs in to read the data. */
 export function uiRoutes(gate: Gate): readonly NodeRoute[] {
@@ -19,6 +26,16 @@ export function uiRoutes(gate: Gate): readonly NodeRoute[] {
       successes: { 200: text("text/html", FILE_HEADERS, "a page") },
       errors: [...COMMON_ERRORS, "NOT_READY"],
       handle: async (request) => withConnectSources(await index(request), memberOrigins(gate)),
+    }),
+    // A 401 and the policy of the page reveal the same, but each 401 is a line in the audit log.
+    nodeRoute("/ui/sign-in", "Check whether the console needs a sign-in", {
+      isPublic: true,
+      successes: { 200: json(signIn) },
+      errors: [...COMMON_ERRORS, ...NOT_SERVING_ERRORS],
+      handle() {
+        const required = gate.open().users.status.isEnabled;
+        return jsonResponse({ required, origins: memberOrigins(gate) });
+      },
     }),
     nodeRoute("/ui/{file}", "Get a file of the console", {
       id: "getUiFile",

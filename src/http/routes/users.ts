@@ -2,15 +2,15 @@
 import type { FastifyRequest } from "fastify";
 import { z } from "zod";
 import { byteStringToText, textToByteString } from "../../lib/buffer.nodejs.ts";
-import type { Permission, Role, User } from "../../core/kv/auth/users.ts";
+import { type Permission, type Role, ROOT, type User } from "../../core/kv/auth/users.ts";
 import { prefixEnd } from "../../core/kv/mvcc/key.ts";
 import { type KeyRange, prefixRange } from "../../core/kv/mvcc/query.ts";
 import { parseCredentials } from "../../service/auth/credentials.ts";
-import type { TokenView } from "../../service/auth/users.ts";
+import type { TokenView, UserAdmin } from "../../service/auth/users.ts";
 import { type Call, userOf } from "../../net/request/call.ts";
-import { ServiceError } from "../../net/request/errors.ts";
+import { asServiceError, ServiceError } from "../../net/request/errors.ts";
 import { parseKey, parsePrefix } from "../body.ts";
-import { ttl } from "../params.ts";
+import { commonParams, flag, ttl } from "../params.ts";
 import {
   COMMON_ERRORS,
   component,
@@ -33,6 +33,8 @@ const ROLES = "/v1/roles";
 const TOKENS = "/v1/tokens";
 const AUTH = "/v1/auth";
 const TOKEN_DAYS = 90;
+
+const putParams = { ...commonParams, create_only: flag() };
 
 const deletedResponse = json(component("Nothing", "It was deleted.", {}));
 
@@ -99,12 +101,16 @@ export const userRoutes = [
     path: `${USERS}/{name}`,
     summary: "Create a user, or change its password or roles",
     headers: COMMON_REQUEST_HEADERS,
+    query: putParams,
     body: shapes.userPut,
     successes: { 200: json(shapes.user) },
-    errors: [...WRITE_ERRORS, "ROLE_NOT_FOUND", "ROOT_PROTECTED", "TOO_MANY_USERS"],
+    errors: [...WRITE_ERRORS, "USER_EXISTS", "ROLE_NOT_FOUND", "ROOT_PROTECTED", "TOO_MANY_USERS"],
     example: { url: `${USERS}/ann`, body: { password: "use a long password", roles: [] } },
-    async handle({ service, call, path, body: { roles = null, password = null } }) {
-      const changed = await service.users.put(nameIn(path, USERS), { roles, password }, call);
+    async handle({ service, call, path, query, body: { roles = null, password = null } }) {
+      const name = nameIn(path, USERS);
+      const changed = query.create_only
+        ? await createUser(service.users, { name, roles, password }, call)
+        : await service.users.put(name, { roles, password }, call);
       return listResponse(serializeUser(changed));
     },
   }),
@@ -177,21 +183,25 @@ export const userRoutes = [
     path: `${ROLES}/{name}`,
     summary: "Create a role, or replace its permissions",
     headers: COMMON_REQUEST_HEADERS,
+    query: putParams,
     body: shapes.rolePut,
     successes: { 200: json(shapes.role) },
-    errors: [...WRITE_ERRORS, "KEY_TOO_LONG", "TOO_MANY_USERS"],
+    errors: [...WRITE_ERRORS, "ROLE_EXISTS", "KEY_TOO_LONG", "TOO_MANY_USERS"],
     example: {
       url: `${ROLES}/app`,
       body: { permissions: [{ prefix: "app/", right: "readwrite" }] },
     },
-    async handle({ service, call, path, body }) {
+    async handle({ service, call, path, query, body }) {
       const permissions = body.permissions.map(permissionOf);
       const role = {
         name: textToByteString(nameIn(path, ROLES)),
         permissions,
         isOperator: body.operator,
       };
-      return listResponse(serializeRole(await service.users.putRole(role, call)));
+      const changed = query.create_only
+        ? await createRole(service.users, role, call)
+        : await service.users.putRole(role, call);
+      return listResponse(serializeRole(changed));
     },
   }),
   route({
@@ -278,6 +288,34 @@ export const userRoutes = [
     },
   }),
 ];
+
+interface NewUser {
+  readonly name: string;
+  readonly roles: readonly string[] | null;
+  readonly password: string | null;
+}
+
+/** Rejects with USER_EXISTS if the name is in use. */
+async function createUser(users: UserAdmin, wanted: NewUser, call: Call): Promise<User> {
+  const { name, roles, password } = wanted;
+  // A missing role must be refused before the user exists.
+  for (const role of roles ?? []) if (role !== ROOT) await users.role(role, call);
+  await users.add(name, password, call);
+  return users.put(name, { roles, password: null }, call).catch(failAfterCreation);
+}
+
+/** Rejects with ROLE_EXISTS if the name is in use. */
+async function createRole(users: UserAdmin, role: Role, call: Call): Promise<Role> {
+  await users.change({ type: "addRole", role: role.name }, call);
+  return users.putRole(role, call).catch(failAfterCreation);
+}
+
+/** The commands that create a user or role grant nothing, so a second command follows them. */
+function failAfterCreation(error: unknown): never {
+  const { message } = asServiceError(error);
+  const text = `the user or role was created, but it may lack its roles or permissions: ${message}`;
+  throw new ServiceError("COMMIT_TIMEOUT", text);
+}
 
 /** Returns the caller's user name, or null for an anonymous client. */
 function callerName(call: Call): string | null {
