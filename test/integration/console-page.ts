@@ -1,5 +1,5 @@
 /** The console in a browser tab, with a record of its requests and errors. */
-import type { Browser, Locator, Page } from "playwright-core";
+import type { Browser, Locator, Page, Route } from "playwright-core";
 
 export class ConsolePage {
   readonly page: Page;
@@ -66,6 +66,33 @@ export class ConsolePage {
   async save(): Promise<void> {
     await this.click("Save");
     await this.page.locator(".editor").waitFor({ state: "detached" });
+  }
+
+  /** Waits until no element has this text. */
+  async lacks(text: string | RegExp, selector: string): Promise<void> {
+    await this.page.locator(selector, { hasText: text }).first().waitFor({ state: "detached" });
+  }
+
+  /** Lets the next request to a matching URL reach the node, and drops its response. */
+  async loseResponse(url: string | RegExp): Promise<void> {
+    const lose = async (route: Route) => {
+      await route.fetch();
+      await route.abort();
+    };
+    await this.page.route(url, lose, { times: 1 });
+  }
+
+  /** Holds back the response to the next matching request, until `release` is called. */
+  async delayResponse(url: string | RegExp) {
+    const [arrived, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const delay = async (route: Route) => {
+      const response = await route.fetch();
+      arrived.resolve();
+      await released.promise;
+      await route.fulfill({ response });
+    };
+    await this.page.route(url, delay, { times: 1 });
+    return { arrived: arrived.promise, release: released.resolve };
   }
 
   async signIn(name: string, password: string): Promise<void> {

@@ -1,10 +1,11 @@
 /** One node and a browser, for a test of the console. `SCREENSHOTS` names a folder for pictures. */
 import { join } from "node:path";
-import { onTestFinished } from "vitest";
+import type { Browser } from "playwright-core";
+import { afterAll, beforeAll, expect, onTestFinished } from "vitest";
 import { browserPath, launchBrowser } from "../support/browser.ts";
 import { call } from "../support/client.ts";
-import { Cluster } from "../support/cluster.ts";
-import type { ConsolePage } from "./console-page.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
+import { ConsolePage } from "./console-page.ts";
 
 /** Saves the view in both themes and at phone width. */
 export async function capture({ page }: ConsolePage, name: string): Promise<void> {
@@ -31,4 +32,36 @@ export async function start(settings = {}) {
   const { url } = cluster.member("n1");
   const api = async (method, path, body?) => (await call(url + path, { method, body })).body;
   return { browser, url, api };
+}
+
+/** Returns a function that opens a tab for one test. The tests of the suite share the browser. */
+export function sharedBrowser() {
+  let browser: Browser;
+  beforeAll(async () => void (browser = await launchBrowser(browserPath)));
+  afterAll(() => browser.close());
+  return async (url: string) => {
+    const ui = await ConsolePage.open(browser, url);
+    onTestFinished(async () => {
+      await ui.page.unrouteAll({ behavior: "ignoreErrors" });
+      await ui.page.close();
+      expect(ui.errors.filter((error) => !error.includes("inline style"))).toEqual([]);
+    });
+    return ui;
+  };
+}
+
+/** One node and one browser for all tests of a suite. `open` turns editing on. */
+export function sharedSite() {
+  let cluster: Cluster;
+  const openTab = sharedBrowser();
+  beforeAll(async () => void (cluster = await Cluster.start({ size: 1 })));
+  afterAll(() => cluster[Symbol.asyncDispose]());
+  const node = (): Member => cluster.member("n1");
+  const api = async (method, path, body?) => (await call(node().url + path, { method, body })).body;
+  const open = async (hash: string) => {
+    const ui = await openTab(`${node().url}/ui${hash}`);
+    await ui.page.getByRole("switch").click();
+    return ui;
+  };
+  return { node, api, open };
 }

@@ -214,11 +214,11 @@ describe.skipIf(browserPath === null)("the editor", () => {
     await saved();
     expect((await read("app.yaml")).value).toContain(": 34500\n");
 
-    // Each save restarts a TTL, even if nothing else has changed.
+    // A new TTL is saved even if nothing else has changed, but only once.
     await ui.fill("TTL in seconds", "600");
     await keyboard.press("ControlOrMeta+s");
     await ui.save();
-    expect((await read("app.yaml")).version).toBe(6);
+    expect((await read("app.yaml")).version).toBe(5);
     expect(ui.errors).toEqual([]);
   });
 

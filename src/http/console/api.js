@@ -1,30 +1,14 @@
-/** API requests and the user's session. */
+/** API requests. Each belongs to the session that sent it: see session.js. */
+import { errorOf, noResponse } from "./api-error.js";
 import { bytesOfText } from "./bytes.js";
+import { endRefusedSession, sessionCredentials, sessionSignal, withinSession } from "./session.js";
 import { change, refresh, state } from "./store.js";
 
-const SESSION = "quorate-session";
-const SESSION_SECONDS = 12 * 3_600;
+/** A proxy can still send requests to a removed node, and then picks another for the next one. */
+const ATTEMPTS_MAX = 3;
 
-/** A failed request. `code` is the API's error code, or `NO_RESPONSE`. */
-class ApiError extends Error {
-  constructor(status, { code, error, details = {} }) {
-    super(error);
-    this.status = status;
-    this.code = code;
-    this.details = details;
-  }
-}
-
-/** `{ id, token }`, or null if nobody is signed in. It is dropped when the tab closes. */
-let session = JSON.parse(sessionStorage.getItem(SESSION) ?? "null");
 /** Cancels the requests to a node that has failed, which could otherwise hang for minutes. */
 let connection = new AbortController();
-
-function setSession(given) {
-  session = given;
-  if (given === null) sessionStorage.removeItem(SESSION);
-  else sessionStorage.setItem(SESSION, JSON.stringify(given));
-}
 
 /** Sends all further requests to another node. */
 export function connectTo(origin) {
@@ -34,49 +18,67 @@ export function connectTo(origin) {
   refresh();
 }
 
-/** Sends a request, and returns the response if it succeeded. Throws ApiError otherwise. */
-export async function send(path, options = {}) {
+/** As `send`, but the request has only the given credentials, and outlasts the session. */
+export async function sendDetached(path, options) {
   const { method = "GET", body, signal, authorization, origin = state.origin } = options;
-  const sender = session;
-  const credentials = authorization ?? (session && `Bearer ${session.token}`);
-  const response = await fetch(origin + path, {
+  const init = {
     method,
     // A node recognizes a page by its Referer, and then avoids the browser's password dialog.
     referrerPolicy: "origin",
+    // The browser's cache would keep a value after its user has signed out.
+    cache: "no-store",
     headers: {
-      ...(credentials && { authorization: credentials }),
+      ...(authorization && { authorization }),
       ...(body !== undefined && { "content-type": "application/json" }),
     },
     ...(body !== undefined && { body: JSON.stringify(body) }),
-    signal: AbortSignal.any([connection.signal, ...(signal ? [signal] : [])]),
-  }).catch(() => Promise.reject(noResponse(options)));
-  if (response.ok) return response;
-  const unknown = { code: "", error: `the request failed with HTTP status ${response.status}` };
-  const about = await response.json().catch(() => unknown);
-  // A 401 for an earlier session or for other credentials must not end the current session.
-  if (response.status === 401 && session === sender && authorization === undefined) {
-    setSession(null);
-    change({ needsUser: true, user: null });
+    signal: AbortSignal.any([connection.signal, signal].filter(Boolean)),
+  };
+  for (let attempt = 1; ; attempt += 1) {
+    const response = await fetch(origin + path, init).catch(() => null);
+    if (response === null) throw noResponse(options);
+    if (response.ok) return response;
+    const error = await errorOf(response, options);
+    if (error.code !== "MEMBER_REMOVED" || attempt === ATTEMPTS_MAX) throw error;
   }
-  throw new ApiError(response.status, { ...unknown, ...about });
+}
+
+/** Sends a request, and returns the response if it succeeded. Throws ApiError otherwise. */
+export function send(path, options = {}) {
+  const session = sessionSignal();
+  const token = sessionCredentials()?.token;
+  const authorization = options.authorization ?? (token && `Bearer ${token}`);
+  const signal = AbortSignal.any([session, options.signal].filter(Boolean));
+  const sent = sendDetached(path, { ...options, authorization, signal }).catch((error) => {
+    // A 401 for an earlier session or for other credentials must not end the current session.
+    const isOwn = !session.aborted && options.authorization === undefined;
+    if (error.status === 401 && isOwn) endRefusedSession();
+    throw error;
+  });
+  return withinSession(sent, options);
 }
 
 /** Sends a request, and returns its JSON response. Throws ApiError. */
 export async function request(path, options = {}) {
   const response = await send(path, options);
-  return response.json().catch(() => Promise.reject(noResponse(options)));
+  const body = response.json().catch(() => Promise.reject(noResponse(options)));
+  return withinSession(body, options);
 }
 
 /** Sends a request that changes something, and then refreshes all views. */
-export async function write(method, path, options = {}) {
-  const result = await request(path, { ...options, method, isWrite: true });
-  refresh(result.revision);
-  return result;
+export function write(method, path, options = {}) {
+  return refreshAfter(request(path, { ...options, method, isWrite: true }));
 }
 
-function noResponse({ isWrite }) {
-  const outcome = isWrite ? ", so the change may or may not have been applied" : "";
-  return new ApiError(0, { code: "NO_RESPONSE", error: `the node did not respond${outcome}` });
+/** Refreshes all views when a write has ended. One that has failed may have been applied. */
+export async function refreshAfter(written) {
+  let result;
+  try {
+    result = await written;
+    return result;
+  } finally {
+    refresh(result?.revision);
+  }
 }
 
 /** The path of a user, role, token or lock. */
@@ -86,41 +88,4 @@ export function namePath(collection, name) {
 
 export function basic(name, password) {
   return `Basic ${btoa(bytesOfText(`${name}:${password}`))}`;
-}
-
-export function hasSession() {
-  return session !== null;
-}
-
-/** Exchanges the password for a session token, so that the password is not stored. */
-export async function signIn(name, password) {
-  const { id, user, token } = await request("/v1/tokens", {
-    method: "POST",
-    authorization: basic(name, password),
-    body: { purpose: "console session", ttl: SESSION_SECONDS },
-  });
-  setSession({ id, token });
-  change({ needsUser: false, user });
-}
-
-export async function signInWithToken(token) {
-  if (!/^[!-~]+$/.test(token)) throw new Error("This is not a valid token.");
-  const { user } = await request("/v1/auth", { authorization: `Bearer ${token}` });
-  setSession({ id: null, token });
-  change({ needsUser: false, user });
-}
-
-/** Revokes the console's token. The session is dropped even if that fails. */
-export async function signOut() {
-  try {
-    if (session?.id) await request(namePath("tokens", session.id), { method: "DELETE" });
-  } finally {
-    setSession(null);
-    change({ needsUser: true, user: null, isUnlocked: false, overview: null, notice: null });
-  }
-}
-
-/** Whether this is the token of the console's own session. */
-export function isOwnToken(id) {
-  return session?.id === id;
 }

@@ -11,6 +11,7 @@ import { Card, Facts, saveFile } from "./components.js";
 import { ClusterQuota } from "./quotas.js";
 import { reachOf, readHistory, Time } from "./revision-times.js";
 import { Ring } from "./ring.js";
+import { withinSession } from "./session.js";
 import { change, notify, redrawSoon, state } from "./store.js";
 
 export function Cluster() {
@@ -22,14 +23,12 @@ export function Cluster() {
   `;
 }
 
-/** The bytes of the backup that have arrived, or null if none is being downloaded. */
-let received = null;
-
 function Storage() {
   const store = state.overview?.store;
   const history = useRead((signal) => readHistory({}, signal), [], periodically()).data;
   if (store === undefined) return null;
   const { last_backup: last } = store;
+  const received = state.backupBytes;
   const revision = html`${history?.revision ?? store.revision}
     ${history?.time && html` <small><${Time} at=${history.time} /></small>`}`;
   const reach = history && html` <small>since ${reachOf(history)}</small>`;
@@ -58,25 +57,23 @@ function Storage() {
  * outside the page's heap. A response that is cut off fails, so no partial file is saved.
  */
 async function downloadBackup() {
-  if (received !== null) return;
-  received = 0;
-  change();
+  if (state.backupBytes !== null) return;
+  change({ backupBytes: 0 });
   try {
     const response = await send("/v1/admin/backup");
     const counter = new TransformStream({
       transform(chunk, output) {
-        received += chunk.length;
+        state.backupBytes += chunk.length;
         redrawSoon();
         output.enqueue(chunk);
       },
     });
-    const blob = await new Response(response.body.pipeThrough(counter)).blob();
+    const blob = await withinSession(new Response(response.body.pipeThrough(counter)).blob());
     const name = `quorate-${response.headers.get("quorate-revision")}.backup`;
     saveFile(name, blob);
     notify(`Downloaded ${name} (${bytes(blob.size)})`);
   } catch (error) {
     notify(`The backup failed: ${error.message}`, true);
   }
-  received = null;
-  change();
+  change({ backupBytes: null });
 }

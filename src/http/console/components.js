@@ -2,7 +2,8 @@
 import { html } from "./html.js";
 import { keyLabel } from "./bytes.js";
 import { openDialog } from "./dialog.js";
-import { toSentence, duration } from "./format.js";
+import { duration } from "./format.js";
+import { Problem } from "./problem.js";
 import { keysHash } from "./routes.js";
 import { change, notify, state } from "./store.js";
 
@@ -16,11 +17,6 @@ export function Pager({ label, text, isNeeded, onPrevious, onNext }) {
       <button type="button" aria-disabled=${!onNext} onClick=${onNext}>Next</button>
     </nav>
   `;
-}
-
-/** `error` is an Error, a string, or null. */
-export function Problem({ error }) {
-  return error && html`<p class="problem" role="alert">${toSentence(error.message ?? error)}</p>`;
 }
 
 /** Shows a loading indicator or an error. `denied` replaces the error for a missing permission. */

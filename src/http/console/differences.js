@@ -1,13 +1,15 @@
 /** Compares a prefix at an earlier revision with its current state, as the preview of an undo. */
-import { html, useRef } from "./html.js";
+import { html, useRef, useState } from "./html.js";
 import { keyLabel } from "./bytes.js";
 import { count, plural } from "./format.js";
-import { useRead, useSlice, useKeyedState } from "./hooks.js";
+import { useRead, useSlice } from "./hooks.js";
 import { PaneHead } from "./pane-header.js";
-import { EditButton, Pager, Problem } from "./components.js";
+import { EditButton, Pager } from "./components.js";
+import { Problem } from "./problem.js";
 import { withTime } from "./revision-times.js";
 import { keysHash } from "./routes.js";
-import { redrawSoon, refresh, state } from "./store.js";
+import { chooseSelection, chosenSelection, isSelected, selectionOf } from "./selection.js";
+import { redrawSoon, state } from "./store.js";
 import { askToUndo } from "./undo-dialog.js";
 import { planUndo } from "./undo-plan.js";
 import { UndoStep } from "./undo-step.js";
@@ -16,6 +18,7 @@ const PAGE = 20;
 
 export function Differences() {
   const { prefix, revision } = state.route;
+  const [round, setRound] = useState(0);
   const found = useRef(0);
   const onStep = () => {
     found.current += 1;
@@ -25,12 +28,12 @@ export function Differences() {
     found.current = 0;
     return planUndo({ target: { prefix }, revision, onStep }, signal);
   };
-  const { data, error } = useRead(read, [prefix, revision, state.refreshes], null);
+  const { data, error } = useRead(read, [prefix, revision, round], state.refreshes);
   const note = data && `Changes from revision ${withTime(revision)} to ${withTime(data.present)}`;
   return html`
     <${PaneHead} note=${note}>
       <a class="button" href=${keysHash({ prefix, revision })}>Show keys</a>
-      <button onClick=${() => refresh()}>Compare again</button>
+      <button onClick=${() => setRound(round + 1)}>Compare again</button>
     <//>
     <${Problem} error=${error} />
     ${
@@ -38,41 +41,45 @@ export function Differences() {
       !error &&
       html`<p class="hint">Comparing… ${plural(found.current, "difference")} found</p>`
     }
-    ${data?.steps.length === 0 && html`<p class="empty">There is no difference.</p>`}
-    ${data?.steps.length > 0 && html`<${List} plan=${data} />`}
+    ${data && html`<${List} plan=${data} />`}
   `;
 }
 
 function List({ plan }) {
-  const { steps, revision, present } = plan;
+  const { route } = state;
+  const { steps } = plan;
   const { shown, pager } = useSlice(steps, PAGE);
-  const [excluded, setExcluded] = useKeyedState([revision, present], new Set());
-  const writable = steps.filter(({ action }) => action !== "skip");
-  const selectedCount = writable.length - excluded.size;
-  const toggle = (key) => {
-    const next = new Set(excluded);
-    if (!next.delete(key)) next.add(key);
-    setExcluded(next);
+  // The first plan decides, because the console also compares again by itself.
+  const [first] = useState(() => selectionOf(steps));
+  const selection = chosenSelection(route) ?? (route.select === "none" ? new Map() : first);
+  const selected = steps.filter((step) => isSelected(selection, step));
+  const isAll = steps.every((step) => step.action === "skip" || isSelected(selection, step));
+  const choose = (chosen) => chooseSelection(route, selectionOf(chosen));
+  const toggle = (step) => {
+    choose(selected.includes(step) ? selected.filter((one) => one !== step) : [...selected, step]);
   };
-  const toggleAll = () => {
-    setExcluded(new Set(excluded.size > 0 ? [] : writable.map(({ key }) => key)));
+  const toggleAll = () => choose(isAll ? [] : steps);
+  const undo = () => {
+    const listed = steps.filter((step) => step.action === "skip" || isSelected(selection, step));
+    void askToUndo(() => ({ ...plan, steps: listed }));
   };
-  const undo = () => askToUndo({ ...plan, steps: steps.filter(({ key }) => !excluded.has(key)) });
+  if (steps.length === 0) return html`<p class="empty">There is no difference.</p>`;
   return html`
     <div class="toolbar">
       <label class="check">
-        <input type="checkbox" checked=${excluded.size === 0} onChange=${toggleAll} />
-        ${count(selectedCount)} of ${plural(steps.length, "key")} selected
+        <input type="checkbox" checked=${isAll} onChange=${toggleAll} />
+        ${count(selected.length)} of ${plural(steps.length, "key")} selected
       </label>
-      <${EditButton} class="main" disabled=${selectedCount === 0} onClick=${undo}>Undo…<//>
+      <${EditButton} class="main" disabled=${selected.length === 0} onClick=${undo}>Undo…<//>
     </div>
     <ul class="differences">
       ${shown.map((step) => {
         const isSkipped = step.action === "skip";
+        const isOn = isSelected(selection, step);
         return html`<li key=${step.key}>
           <input type="checkbox" aria-label="Undo ${keyLabel(step.key)}" disabled=${isSkipped}
-            checked=${!isSkipped && !excluded.has(step.key)} onChange=${() => toggle(step.key)} />
-          <${UndoStep} plan=${plan} step=${step} isExcluded=${excluded.has(step.key)} />
+            checked=${isOn} onChange=${() => toggle(step)} />
+          <${UndoStep} plan=${plan} step=${step} isExcluded=${!isSkipped && !isOn} />
         </li>`;
       })}
     </ul>

@@ -11,19 +11,25 @@ import {
 import { normalizeLineEndings, applyEdit } from "./exact-text.js";
 
 export const FORMATS = { text: "Text", json: "JSON", yaml: "YAML", hex: "Hex" };
+/** The limit of the API. */
+const TTL_SECONDS_MAX = 100 * 366 * 86_400;
+/** If a key's expiry has ended, the user must enter a TTL, or choose `neverExpires`. */
+const NO_LOST_EXPIRY = { hasLostExpiry: false, neverExpires: false };
 
 /**
  * A draft of an existing key. `revision` is the mod revision that saving may overwrite. `savedAt`
- * is the revision of the draft's last save, or null.
+ * is the revision of the draft's last save, or null. `attempts` are the saves that are not
+ * confirmed: see save.js.
  */
 export function draftOf({ key, value, revision, expiresAt }) {
-  const expiry = { keepsExpiry: expiresAt !== null, ttl: "" };
+  const expiry = { keepsExpiry: expiresAt !== null, ttl: "", ...NO_LOST_EXPIRY };
   const draft = {
     key,
     name: "",
     hasEscapes: false,
     revision,
     savedAt: null,
+    attempts: [],
     ...editorContent(value),
     ...expiry,
   };
@@ -39,9 +45,39 @@ export function newDraft(prefix) {
 
 /** The draft after `saved` was written. The user may have changed it meanwhile. */
 export function afterSave(draft, saved, revision) {
-  const { name, text, ttl, keepsExpiry } = saved;
-  const initial = { name, text, ttl, keepsExpiry, value: draftValue(saved) };
-  return { ...draft, key: draftKey(saved), name, revision, savedAt: revision, initial };
+  const { name, text } = saved;
+  // The TTL is running, so the next save keeps it and does not restart it.
+  const expiry = { ttl: "", keepsExpiry: draftToChange(saved).ttl !== undefined };
+  const isExpiryEdited = draft.ttl !== saved.ttl || draft.keepsExpiry !== saved.keepsExpiry;
+  return {
+    ...draft,
+    ...(!isExpiryEdited && expiry),
+    ...NO_LOST_EXPIRY,
+    key: draftKey(saved),
+    name,
+    revision,
+    savedAt: revision,
+    attempts: [],
+    initial: { name, text, ...expiry, value: draftValue(saved) },
+  };
+}
+
+/** Whether the user has chosen an expiry, or chosen to have none. */
+export function setsExpiry({ keepsExpiry, ttl, neverExpires, initial }) {
+  return !keepsExpiry && (ttl.trim() !== "" || initial.keepsExpiry || neverExpires);
+}
+
+/**
+ * The draft that may overwrite `item`, which is another client's version, or null if deleted.
+ * It follows the expiry of that version, unless the user has chosen one.
+ */
+export function afterConflict(draft, item) {
+  const based = { ...draft, revision: item?.revision ?? 0, attempts: [] };
+  if (setsExpiry(draft)) return based;
+  const keepsExpiry = item !== null && item.expiresAt !== null;
+  const hasLostExpiry = item === null && (draft.keepsExpiry || draft.hasLostExpiry);
+  const initial = { ...draft.initial, keepsExpiry };
+  return { ...based, ttl: "", keepsExpiry, hasLostExpiry, neverExpires: false, initial };
 }
 
 /** Converts a value to editor text. While `format` is null, it follows the key's syntax. */
@@ -91,11 +127,16 @@ export function valueError({ format, text }) {
 }
 
 /** Why the TTL cannot be saved, or null. */
-export function ttlError({ keepsExpiry, ttl }) {
+export function ttlError({ keepsExpiry, ttl, hasLostExpiry, neverExpires }) {
   const text = ttl.trim();
-  if (keepsExpiry || text === "" || (/^\d+(\.\d+)?$/.test(text) && Number(text) >= 0.1))
-    return null;
-  return "The TTL must be a number of seconds, at least 0.1.";
+  if (keepsExpiry) return null;
+  if (text === "") {
+    if (!hasLostExpiry || neverExpires) return null;
+    return "The expiry has ended with the key. Enter a TTL, or choose to save without an expiry.";
+  }
+  const seconds = /^\d+(\.\d+)?$/.test(text) ? Number(text) : 0;
+  if (seconds >= 0.1 && seconds <= TTL_SECONDS_MAX) return null;
+  return "The TTL must be a number of seconds, from 0.1 to a hundred years.";
 }
 
 /** Converts a valid draft to a change for `guardedTxn` in transactions.js. */

@@ -1,34 +1,34 @@
-/** The form that edits the draft of a key, and saves it unless the key has changed meanwhile. */
+/** The form that edits the draft of a key. */
 import { html, useLayoutEffect, useMemo, useRef, useState } from "./html.js";
-import { bytesOfArray, keyLabel } from "./bytes.js";
+import { bytesOfArray } from "./bytes.js";
 import { CodeField, codeEditor } from "./code-field.js";
 import { Comparison } from "./comparison.js";
 import { openDialog } from "./dialog.js";
 import {
-  afterSave,
-  isModified,
-  draftToChange,
+  afterConflict,
   editorContent,
   FORMATS,
   convertFormat,
   draftKey,
+  setsExpiry,
   ttlError,
   draftValue,
   valueError,
 } from "./draft.js";
 import { withLayout } from "./exact-text.js";
 import { bytes } from "./format.js";
-import { useCurrent } from "./hooks.js";
+import { useAction, useCurrent } from "./hooks.js";
 import { indentJson, jsonTree } from "./json-tree.js";
-import { commit, readKey } from "./key-api.js";
+import { readKey } from "./key-api.js";
 import { PaneHead } from "./pane-header.js";
-import { Problem, timeLeft, whenUnlocked } from "./components.js";
+import { timeLeft, whenUnlocked } from "./components.js";
+import { Problem } from "./problem.js";
 import { withTime } from "./revision-times.js";
-import { discardDraft, navigateWithDraft } from "./router.js";
-import { keysHash } from "./routes.js";
-import { change, notify, state } from "./store.js";
+import { discardDraft } from "./router.js";
+import { appliedAttempt, finishSave, save } from "./save.js";
+import { change, state } from "./store.js";
 import { syntaxOfName, syntaxOfValue, useSyntax } from "./syntax.js";
-import { BODY_BYTES_MAX, guardedTxn, sizeError } from "./transactions.js";
+import { BODY_BYTES_MAX } from "./transactions.js";
 
 function update(patch) {
   if (state.draft !== null) change({ draft: { ...state.draft, ...patch } });
@@ -45,26 +45,32 @@ function isSaveKey({ key, code, ctrlKey, metaKey, altKey }) {
 }
 
 /** The key's current state: null if it does not exist, undefined while loading. */
-function useItem({ key, savedAt }) {
-  const read = async (signal) => (key === null ? null : readKey(key, null, signal));
+function useItem(draft) {
+  // A new key is read only to find out whether an unconfirmed save has created it.
+  const key = draft.attempts.length > 0 ? draftKey(draft) : draft.key;
+  const read = async (signal) => (key ? readKey(key, null, signal) : null);
   // What was read before a save would look like another client's change.
-  return useCurrent(read, [key, savedAt]).data;
+  return useCurrent(read, [key, draft.savedAt]).data;
 }
 
 export function Editor({ draft }) {
-  const item = useItem(draft);
+  const found = useItem(draft);
+  const item = draft.key === null ? null : found;
   const editor = useRef(null);
-  const [{ error, isSaving }, setStatus] = useState({ error: null, isSaving: false });
-  const unreadable = useMemo(() => valueError(draft), [draft.text, draft.format]);
+  const { name, text, ttl, keepsExpiry, revision } = draft;
+  const action = useAction([name, text, ttl, keepsExpiry, revision]);
+  const isSaving = action.isBusy;
+  const applied = isSaving ? null : appliedAttempt(draft, found);
+  useLayoutEffect(() => {
+    if (applied !== null) finishSave(applied, found.revision);
+  }, [applied]);
+  const unreadable = useMemo(() => valueError(draft), [text, draft.format]);
   const syntax = useSyntax(draft, item, unreadable === null);
   const problem = unreadable ?? ttlError(draft);
-  const isStale = !isSaving && item !== undefined && (item?.revision ?? 0) !== draft.revision;
+  const isChanged = item !== undefined && (item?.revision ?? 0) !== revision;
+  const isStale = isChanged && !isSaving && applied === null;
   const isReady = problem === null && !isStale && !isSaving;
-  const run = async (staysOpen) => {
-    setStatus({ error: null, isSaving: true });
-    const failure = await save(draft, staysOpen).catch((cause) => cause);
-    setStatus({ error: failure ?? null, isSaving: false });
-  };
+  const run = (staysOpen) => action.run(() => save(draft, staysOpen));
   const submit = (event, staysOpen = false) => {
     event.preventDefault();
     syntax.reveal(draft.text);
@@ -74,18 +80,17 @@ export function Editor({ draft }) {
   const onKeyDown = (event) => {
     if (isSaveKey(event)) submit(event, true);
   };
-  const onError = (text) => setStatus({ error: text, isSaving });
   return html`
     <${PaneHead} note=${draft.key === null ? "New key" : "Editing"} />
     <form class="editor" onSubmit=${submit} onKeyDown=${onKeyDown}>
       ${isStale && html`<${Conflict} draft=${draft} item=${item} editor=${editor} />`}
       ${draft.key === null && html`<${Name} draft=${draft} />`}
-      <${Toolbar} draft=${draft} syntax=${syntax} editor=${editor} onError=${onError} />
+      <${Toolbar} draft=${draft} syntax=${syntax} editor=${editor} />
       <${CodeField} key=${draft.format === "hex"} draft=${draft} format=${syntax.format}
         onInput=${onEdit} editor=${editor} />
       <${Problem} error=${syntax.error} />
       ${syntax.warning && html`<p class="problem warning" role="status">${syntax.warning}</p>`}
-      <${Problem} error=${problem ?? error} />
+      <${Problem} error=${problem ?? action.error} />
       <div class="toolbar">
         <${Expiry} draft=${draft} item=${item} />
         <div class="actions">
@@ -117,40 +122,25 @@ function askToSaveInvalid(error, proceed) {
   });
 }
 
-async function save(draft, staysOpen) {
-  const key = draftKey(draft);
-  if (key === "") throw new Error("Enter a key.");
-  const wanted = draftToChange(draft);
-  const transaction = guardedTxn([wanted]);
-  const refusal = sizeError(transaction);
-  if (refusal !== null) throw new Error(refusal);
-  const restartsTtl = typeof wanted.ttl === "number";
-  const isSaved = draft.savedAt === draft.revision && !isModified(draft) && !restartsTtl;
-  const revision = isSaved ? draft.revision : await commit(transaction);
-  if (revision === null) {
-    // For an existing key, the editor shows the conflict once the key has been read again.
-    if (draft.key === null) throw new Error("Not saved: this key already exists.");
-    return notify("Not saved: another client has changed this key.", true);
-  }
-  notify(`Saved ${keyLabel(key)}`);
-  // The user may have kept typing, or navigated away, while the request was in flight.
-  if (state.draft?.initial !== draft.initial) return undefined;
-  const next = afterSave(state.draft, draft, revision);
-  change({ draft: staysOpen || isModified(next) ? next : null });
-  if (draft.key === null) navigateWithDraft(keysHash({ key }));
-  return undefined;
+function expiryText({ expiresAt, lease }) {
+  return `in ${timeLeft(expiresAt)}${lease === null ? "" : `, with lease ${lease}`}`;
 }
 
 function Conflict({ draft, item, editor }) {
-  const what = item === null ? "was deleted" : `was changed at revision ${withTime(item.revision)}`;
+  const gone = draft.keepsExpiry ? "has expired or was deleted" : "was deleted";
+  const what = item === null ? gone : `was changed at revision ${withTime(item.revision)}`;
+  const fate = setsExpiry(draft) ? "replaces" : "keeps";
+  const expiry =
+    item?.expiresAt && `It expires ${expiryText(item)}. Your draft ${fate} that expiry.`;
   const accept = () => {
-    const keepsExpiry = draft.keepsExpiry && Boolean(item?.expiresAt);
-    update({ revision: item?.revision ?? 0, keepsExpiry });
+    change({ draft: afterConflict(state.draft, item) });
     editor.current?.focus();
   };
   return html`
     <div class="banner warning" role="alert">
-      <span><b>This key ${what} while you were editing.</b> Saving would overwrite that.</span>
+      <span>
+        <b>This key ${what} while you were editing.</b> Saving would overwrite that. ${expiry}
+      </span>
       <button type="button" onClick=${accept}>Keep my draft</button>
     </div>
     <${Comparison} left=${item?.value ?? null} right=${draftValue(draft) ?? ""}
@@ -178,12 +168,14 @@ function Name({ draft: { name, hasEscapes } }) {
   `;
 }
 
-function Toolbar({ draft, syntax, editor, onError }) {
+function Toolbar({ draft, syntax, editor }) {
   const file = useRef(null);
+  const [refusal, setRefusal] = useState(null);
+  const onError = (message) => setRefusal({ message, text: draft.text });
   const setFormat = (format) => {
     const content = convertFormat(draft, format);
-    onError(content === null ? "These bytes are not UTF-8 text, so they must stay in hex." : null);
-    if (content !== null) update(content);
+    if (content === null) onError("These bytes are not UTF-8 text, so they must stay in hex.");
+    else update(content);
   };
   const indent = () => {
     const tree = jsonTree(draft.text);
@@ -227,10 +219,11 @@ function Toolbar({ draft, syntax, editor, onError }) {
         <input type="file" hidden ref=${file} onChange=${load} />
       </div>
     </div>
+    <${Problem} error=${refusal?.text === draft.text && refusal} />
   `;
 }
 
-function Expiry({ draft: { ttl, keepsExpiry }, item }) {
+function Expiry({ draft: { ttl, keepsExpiry, hasLostExpiry, neverExpires }, item }) {
   const expiresAt = item?.expiresAt ?? null;
   const toggle = ({ target }) => update({ keepsExpiry: target.checked });
   return html`
@@ -243,7 +236,16 @@ function Expiry({ draft: { ttl, keepsExpiry }, item }) {
         (expiresAt !== null || keepsExpiry) &&
         html`<label class="check">
           <input type="checkbox" checked=${keepsExpiry} onChange=${toggle} />
-          Keep the current expiry${expiresAt !== null && ` (in ${timeLeft(expiresAt)})`}
+          Keep the current expiry${expiresAt !== null && ` (${expiryText(item)})`}
+        </label>`
+      }
+      ${
+        hasLostExpiry &&
+        ttl.trim() === "" &&
+        html`<label class="check">
+          <input type="checkbox" checked=${neverExpires}
+            onChange=${({ target }) => update({ neverExpires: target.checked })} />
+          Save without an expiry
         </label>`
       }
     </div>

@@ -1,44 +1,72 @@
-/** Fails over to another member when the console's node stops responding. */
+/** Switches to another member when the console's node stops responding, or is removed. */
 import { connectTo, request } from "./api.js";
-import { isDialogOpen } from "./dialog.js";
 import { isModified } from "./draft.js";
 import { sameViewAt } from "./hidden-values.js";
-import { notify, state } from "./store.js";
+import { withinSession } from "./session.js";
+import { change, notify, state } from "./store.js";
 
 const TIMEOUT_MS = 2_000;
+
+/** The origins of the other members. They are public, and so outlast a session. */
+let others = [];
+/** Whether several nodes have responded at the page's origin. A proxy does its own failover. */
+let isBehindProxy = false;
 
 /** The origin of a member's client URL, or null if it has no usable one. */
 export function originOf({ client_url: url }) {
   return /^https?:\/\//.test(url ?? "") && URL.canParse(url) ? new URL(url).origin : null;
 }
 
-/** Returns the overview from the new node, or null if no other node responds. */
-export async function failOver() {
+function readAt(origin, timeoutMs) {
+  const path = state.needsUser ? "/ui/sign-in" : "/v1/overview";
+  return request(path, { origin, signal: AbortSignal.timeout(timeoutMs) });
+}
+
+/** Returns the node's overview, or the response of `/ui/sign-in` while a sign-in is needed. */
+export async function readNode(timeoutMs) {
+  const response = await readAt(state.origin, timeoutMs);
+  const before = state.overview?.answered_by;
+  isBehindProxy ||= before !== undefined && before !== response.answered_by;
+  noteResponse(response);
+  return response;
+}
+
+function noteResponse({ origins, members, answered_by: own }) {
+  others =
+    origins ?? members.filter(({ name }) => name !== own).flatMap((one) => originOf(one) ?? []);
+  change({ movesTo: null });
+}
+
+/** Returns the response of the new node as `readNode` does, or null if no other node responds. */
+export async function failOver(error) {
   const { overview } = state;
-  if (overview === null) return null;
-  const failed = overview.answered_by;
-  const others = overview.members.filter(({ name }) => name !== failed).map(originOf);
-  const origins = others.filter((origin) => origin !== null);
   // Nodes accept requests only from pages at a member's client URL, or with --allow-origin.
-  const candidates = new Set([location.origin, ...origins]);
+  const candidates = new Set([location.origin, ...others]);
   candidates.delete(state.origin);
-  const found = await chooseNode([...candidates], overview.store.revision);
+  const revision = overview?.store.revision ?? 0;
+  const found = await chooseNode([...candidates], revision);
   if (found === null) {
-    const isAtMember = overview.members.map(originOf).includes(location.origin);
-    if (!isAtMember && state.problem !== null) await moveToOneOf(origins);
+    const isFromProxy = isBehindProxy || error.code === "";
+    if (state.problem !== null && !isFromProxy) await moveToOtherMember(error);
     return null;
   }
   connectTo(found.origin);
-  const warning = found.revision < overview.store.revision ? ", which has older data" : "";
-  notify(`${failed} stopped responding. Connected to ${found.overview.answered_by}${warning}.`);
-  return found.overview;
+  noteResponse(found.response);
+  if (overview !== null) {
+    const what = error.code === "MEMBER_REMOVED" ? "was removed" : "stopped responding";
+    const warning = found.revision < revision ? ", which has older data" : "";
+    notify(
+      `${overview.answered_by} ${what}. Connected to ${found.response.answered_by}${warning}.`,
+    );
+  }
+  return found.response;
 }
 
 /** Returns the first node that has `revision`, or else the one with the newest data, or null. */
 async function chooseNode(origins, revision) {
   let newest = null;
   const probe = async (origin) => {
-    const node = await overviewAt(origin);
+    const node = await nodeAt(origin);
     if (newest === null || node.revision > newest.revision) newest = node;
     if (node.revision < revision) throw new Error("older data");
     return node;
@@ -46,23 +74,32 @@ async function chooseNode(origins, revision) {
   return Promise.any(origins.map(probe)).catch(() => newest);
 }
 
-async function overviewAt(origin) {
-  const signal = AbortSignal.timeout(TIMEOUT_MS);
-  const overview = await request("/v1/overview", { origin, signal });
-  if (overview.cluster.id !== state.overview.cluster.id) throw new Error("another cluster");
-  return { origin, overview, revision: overview.store.revision };
+async function nodeAt(origin) {
+  const response = await readAt(origin, TIMEOUT_MS);
+  const isOther = state.overview !== null && response.cluster.id !== state.overview.cluster.id;
+  if (isOther) throw new Error("another cluster");
+  return { origin, response, revision: response.store?.revision ?? 0 };
 }
 
 /**
- * Navigates to the same view on another member. A page opened under a name such as `localhost`
- * cannot read other members' responses, but an opaque request still shows which member is up.
+ * Navigates to the same view on a member that is up, but refuses this page. Members refuse a page
+ * that came from a removed node, or that was opened under a name such as `localhost`.
  */
-async function moveToOneOf(origins) {
-  const probe = async (origin) => {
-    await fetch(`${origin}/livez`, { mode: "no-cors", signal: AbortSignal.timeout(TIMEOUT_MS) });
-    return origin;
-  };
-  const origin = await Promise.any(origins.map(probe)).catch(() => null);
-  if (origin === null || isModified(state.draft) || isDialogOpen()) return;
-  location.assign(sameViewAt(origin));
+async function moveToOtherMember(error) {
+  // The node that the console has switched to may have begun to refuse the page.
+  const origins = error.code === "NO_RESPONSE" ? [state.origin, ...others] : others;
+  const probes = origins.filter((origin) => origin !== location.origin).map(ifRefusing);
+  const movesTo = await withinSession(Promise.any(probes)).catch(() => null);
+  change({ movesTo });
+  if (movesTo === null || isModified(state.draft) || state.dialog !== null) return;
+  location.assign(sameViewAt(movesTo));
+}
+
+/** Resolves to the origin if it responds to an opaque request, but not to a readable one. */
+async function ifRefusing(origin) {
+  const get = (mode) => fetch(`${origin}/livez`, { mode, signal: AbortSignal.timeout(TIMEOUT_MS) });
+  await get("no-cors");
+  const outcome = await get("cors").catch((error) => error);
+  if (outcome instanceof TypeError) return origin;
+  throw new Error("the member accepts this page");
 }

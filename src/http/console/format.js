@@ -82,9 +82,15 @@ export function plural(value, noun) {
   return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 }
 
+/** The words that are capitalized. A message can also begin with the name of a user or member. */
+const OPENING_WORDS = new Set(
+  `a all an another authentication every first it its no not only requests the there this too use
+  waiting writes you`.split(/\s+/),
+);
+
 /** Turns a message of the API, which is in lower case, into a sentence. */
 export function toSentence(text) {
-  // Do not capitalize a member name such as `n1`.
-  const capitalized = text.replace(/^[a-z](?=[a-z]*[ ,:])/, (first) => first.toUpperCase());
+  const [word] = text.split(/[ ,:]/, 1);
+  const capitalized = OPENING_WORDS.has(word) ? text[0].toUpperCase() + text.slice(1) : text;
   return /[.?…]$/.test(text) ? capitalized : `${capitalized}.`;
 }

@@ -66,7 +66,13 @@ function Leadership() {
 
 /** Links to the same view on other members, shown when automatic failover is not possible. */
 export function OtherNodes() {
-  const { overview, problem } = state;
+  const { overview, problem, movesTo } = state;
+  if (problem !== null && movesTo !== null) {
+    return html`<span class="others">
+      The other members do not accept this page. Copy your unsaved changes, and${" "}
+      <a href=${sameViewAt(movesTo)}>open another member</a>.
+    </span>`;
+  }
   const others = (overview?.members ?? []).filter((member) => {
     return member.name !== overview.answered_by && originOf(member) !== null;
   });

@@ -23,10 +23,11 @@ export function restoreHiddenValues() {
   history.replaceState(history.state, "", routeToHash(parseRoute(location.hash)));
 }
 
-/** The URL of the current view at another member. */
+/** The URL of the current view at another member, which does not know the user's selection. */
 export function sameViewAt(origin) {
-  if (!state.hidesValues) return `${origin}/ui${location.hash}`;
-  const hash = routeToHash(state.route);
+  const { route } = state;
+  const hash = routeToHash({ ...route, select: route.view === "compare" ? "none" : null });
+  if (!state.hidesValues) return `${origin}/ui${hash}`;
   return `${origin}/ui${hash}${hash.includes("?") ? "&" : "?"}${PARAMETER}`;
 }
 

@@ -3,6 +3,9 @@ import { useLayoutEffect, useRef, useState } from "./html.js";
 import { state } from "./store.js";
 
 const PERIOD_MS = 3_000;
+/** The error of an outage stays for this long after the cluster is available again. */
+const OUTAGE_SHOWN_MS = 2_000;
+const FIRST_PAGE = [null];
 const LOADING = { data: undefined, error: null };
 
 /** A trigger that changes after the console's own writes, and when any key has changed. */
@@ -18,7 +21,7 @@ export function periodically(periodMs = PERIOD_MS) {
 /**
  * Calls `read(signal)`, and returns `{ data, error }`. When `subject` changes, the data is
  * undefined until it has been read. When `trigger` changes, the old data is kept during the reload.
- * Reads never overlap.
+ * Reads never overlap, and one that has failed is repeated every few seconds.
  */
 export function useRead(read, subject, trigger) {
   const id = JSON.stringify(subject);
@@ -42,7 +45,7 @@ export function useRead(read, subject, trigger) {
         } catch (failure) {
           error = failure;
           // Keep old data during an outage, but drop it after a client error.
-          if (error.status >= 400 && error.status < 500) data = undefined;
+          if (error.status >= 400 && error.status < 500 && !error.isOutage) data = undefined;
         }
         if (!signal.aborted) setResult({ id, data, error });
       }
@@ -51,19 +54,57 @@ export function useRead(read, subject, trigger) {
     return () => controller.abort();
   }, [id]);
   useLayoutEffect(() => void job.current(), [id, trigger]);
-  return result.id === id ? result : LOADING;
+  const shown = result.id === id ? result : LOADING;
+  useLayoutEffect(() => {
+    if (shown.error !== null) void job.current();
+  }, [Math.floor(state.heardAt / PERIOD_MS)]);
+  return shown;
 }
 
 /**
  * As `useRead`, for the current state of keys. It is reloaded when the store changes, and
- * periodically after an error or while it has a TTL.
+ * periodically while it has a TTL.
  */
 export function useCurrent(read, subject) {
   const isPolled = useRef(false);
   const trigger = `${state.revision} ${isPolled.current ? periodically() : state.refreshes}`;
   const result = useRead(read, subject, trigger);
-  isPolled.current = result.error !== null || Boolean(result.data?.expiresAt);
+  isPolled.current = Boolean(result.data?.expiresAt);
   return result;
+}
+
+/**
+ * Runs one action at a time, and returns `{ run, isBusy, error }`. The error is dropped when one of
+ * `inputs` changes, and becomes a hint when an outage has ended or permissions have changed.
+ */
+export function useAction(inputs) {
+  const [{ isBusy, failure }, setStatus] = useState({ isBusy: false, failure: null });
+  const own = useRef({ isRunning: false }).current;
+  own.inputs = inputs;
+  const run = async (action) => {
+    if (own.isRunning) return;
+    own.isRunning = true;
+    setStatus({ isBusy: true, failure: null });
+    try {
+      await action();
+      setStatus({ isBusy: false, failure: null });
+    } catch (error) {
+      const about = { inputs: own.inputs, at: Date.now(), rights: state.overview?.auth_revision };
+      setStatus({ isBusy: false, failure: { error, ...about } });
+    }
+    own.isRunning = false;
+  };
+  const isCurrent = failure?.inputs.every((input, at) => input === inputs[at]);
+  return { run, isBusy, error: isCurrent ? currentError(failure) : null };
+}
+
+function currentError({ error, at, rights }) {
+  const isAvailable = error.isOutage && state.availableAt >= at + OUTAGE_SHOWN_MS;
+  const mayBeGranted =
+    error.code === "PERMISSION_DENIED" && state.overview?.auth_revision !== rights;
+  if (!isAvailable && !mayBeGranted) return error;
+  const what = error.isUnconfirmed ? "was not confirmed" : "has failed";
+  return { message: `The last attempt ${what}. You can try again.`, isOver: true };
 }
 
 /** State that returns to `initial` when `subject` changes. */
@@ -73,15 +114,29 @@ export function useKeyedState(subject, initial) {
   return [held.id === id ? held.value : initial, (value) => setHeld({ id, value })];
 }
 
+/** Reads the last page of `starts`, or the page before it if it has become empty. */
+async function readLastPage(read, starts, signal) {
+  let page = await read(starts.at(-1), signal);
+  while (page.items.length === 0 && page.next !== null) page = await read(page.next, signal);
+  if (page.items.length > 0 || starts.length === 1) return { ...page, start: starts.at(-1) };
+  return readLastPage(read, starts.slice(0, -1), signal);
+}
+
 /**
- * As `useRead`, for a list that the server pages. `read(start, signal)` returns a page whose `next`
- * is the start of the following one, or null. The result also has the props for a `Pager`.
+ * As `useRead`, for a list that the server pages. `read(start, signal)` returns `{ items, next }`,
+ * where `next` is the start of the following page, or null. The result also has the props for a
+ * `Pager`. It has no items only if the whole list is known to be empty.
  */
 export function usePages(read, subject, trigger) {
-  const [starts, setStarts] = useKeyedState(subject, [null]);
+  const [starts, setStarts] = useKeyedState(subject, FIRST_PAGE);
   const start = starts.at(-1);
-  const readPage = async (signal) => ({ ...(await read(start, signal)), start });
+  const readPage = async (signal) => ({ ...(await readLastPage(read, starts, signal)), starts });
   const result = useRead(readPage, subject, `${trigger} ${starts.length}`);
+  useLayoutEffect(() => {
+    const hasGoneBack = result.data?.starts === starts && result.data.start !== start;
+    if (hasGoneBack) setStarts(starts.slice(0, starts.indexOf(result.data.start) + 1));
+  }, [result.data]);
+  const data = result.error !== null && result.data?.items.length === 0 ? undefined : result.data;
   const next = result.data?.start === start ? result.data.next : null;
   const pager = {
     text: `Page ${starts.length}`,
@@ -89,7 +144,7 @@ export function usePages(read, subject, trigger) {
     onPrevious: starts.length > 1 ? () => setStarts(starts.slice(0, -1)) : null,
     onNext: next === null ? null : () => setStarts([...starts, next]),
   };
-  return { ...result, pager };
+  return { data, error: result.error, pager };
 }
 
 /** Pages through an array or a string that is in memory. */

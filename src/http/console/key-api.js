@@ -2,7 +2,7 @@
  * Reads and writes keys, as byte strings. Reads come from the node's own state, so they also work
  * without a quorum.
  */
-import { namePath, request, write } from "./api.js";
+import { namePath, refreshAfter, request, write } from "./api.js";
 import { keyAfterFolder, decodeField, decodeName } from "./bytes.js";
 import { apiPath } from "./routes.js";
 import { state } from "./store.js";
@@ -100,9 +100,23 @@ export async function readKey(key, revision, signal) {
   return (await readKeys([key], revision, signal))[0];
 }
 
+/** Sends a guarded transaction, and returns its response. */
+export async function transact(path, body) {
+  try {
+    return await request(path, { method: "POST", body, isWrite: true });
+  } catch (error) {
+    if (error.code !== "PERMISSION_DENIED") throw error;
+    // A node checks the guards first, and so names the permission to read. This transaction has no
+    // guards and writes nothing, so it is refused only for a missing permission to write.
+    await request(path, { method: "POST", body: { failure: body.success } });
+    error.message = `the console must read a key before it changes it, but ${error.message}`;
+    throw error;
+  }
+}
+
 /** Runs a transaction from transactions.js. Returns its revision, or null if a guard failed. */
 export async function commit(body) {
-  const { succeeded, revision } = await write("POST", "/v1/txn", { body });
+  const { succeeded, revision } = await refreshAfter(transact("/v1/txn", body));
   return succeeded ? revision : null;
 }
 
@@ -127,4 +141,30 @@ export async function readableKeys(signal) {
   }
   const items = [...entries.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
   return { items, rangeCount: readable.filter(({ start }) => start !== undefined).length };
+}
+
+/**
+ * Returns `{ items, rangeCount, isAll }` for a scan of all that the user may read. No item covers
+ * another. The API cannot list a range, so the ranges are only counted.
+ */
+export async function readableScopes(signal) {
+  try {
+    await listKeys({ prefix: "", limit: 1 }, signal);
+    return { items: [{ key: "", isFolder: true }], rangeCount: 0, isAll: true };
+  } catch (error) {
+    if (error.code !== "PERMISSION_DENIED") throw error;
+    const { items, rangeCount } = await readableKeys(signal);
+    const covers = (outer, inner) =>
+      outer !== inner && outer.isFolder && inner.key.startsWith(outer.key);
+    const outermost = items.filter((item) => !items.some((other) => covers(other, item)));
+    return { items: outermost, rangeCount, isAll: false };
+  }
+}
+
+/** Yields the keys in the `items` of `readableScopes`. */
+export async function* scanScopes({ scopes, revision }, signal) {
+  for (const { key, isFolder } of scopes) {
+    if (isFolder) yield* scanKeys({ prefix: key, revision }, signal);
+    else yield* (await readKeys([key], revision, signal)).filter(Boolean);
+  }
 }

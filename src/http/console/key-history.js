@@ -121,7 +121,7 @@ function showDiff(item) {
     isWide: true,
     cancel: "Close",
     action: "Undo from here",
-    run: () => planAndAsk({ target: { key }, revision: revision - 1 }),
+    run: () => void planAndAsk({ target: { key }, revision: revision - 1 }),
   });
 }
 

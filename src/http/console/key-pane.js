@@ -9,11 +9,13 @@ import { bytes, count } from "./format.js";
 import { useCurrent, useRead } from "./hooks.js";
 import { commit, readKey } from "./key-api.js";
 import { History } from "./key-history.js";
+import { LeaseLink } from "./lease-link.js";
+import { lockNameOf } from "./lock-keys.js";
 import { CopyAsCurl, PaneHead } from "./pane-header.js";
 import { EditButton, Facts, saveFile, Status, timeLeft } from "./components.js";
 import { withTime } from "./revision-times.js";
-import { routeToHash, keysHash } from "./routes.js";
-import { change, state } from "./store.js";
+import { keysHash } from "./routes.js";
+import { change, notify, state } from "./store.js";
 import { GoToTime } from "./time-bar.js";
 import { guardedTxn } from "./transactions.js";
 import { offerUndo, planAndAsk } from "./undo-dialog.js";
@@ -52,7 +54,8 @@ export function KeyPane() {
   `;
 }
 
-function factsOf({ version, createRevision, revision, value, lease, expiresAt }, shownRevision) {
+function factsOf(item, shownRevision) {
+  const { key, version, createRevision, revision, value, lease, expiresAt } = item;
   return [
     ["Version", count(version)],
     ["Created at", `revision ${withTime(createRevision)}`],
@@ -62,10 +65,7 @@ function factsOf({ version, createRevision, revision, value, lease, expiresAt },
       "Expires",
       expiresAt === null ? "Never" : `in ${timeLeft(expiresAt)}`,
     ],
-    lease !== null && [
-      "Lease",
-      html`<a href=${routeToHash({ tab: "leases", lease })}>${lease}</a>`,
-    ],
+    lease !== null && ["Lease", html`<${LeaseLink} id=${lease} keys=${[key]} />`],
   ];
 }
 
@@ -97,15 +97,16 @@ function askToDelete({ key, revision }) {
   const label = keyLabel(key);
   openDialog({
     title: `Delete ${label}?`,
+    text: lockNameOf(key) !== null && "This key belongs to a lock, whose owner is not notified.",
     fields: [{ name: "name", label: "Type the key to confirm", mustBe: label }],
     action: "Delete",
     isDanger: true,
     async run() {
       const present = await commit(guardedTxn([{ key, revision, value: null }]));
-      if (present === null) {
-        throw new Error("Another client has changed this key, so it was not deleted.");
-      }
-      offerUndo(`Deleted ${label}`, { target: { key }, revision: present - 1, present });
+      if (present !== null) {
+        offerUndo(`Deleted ${label}`, { target: { key }, revision: present - 1, present });
+      } else if ((await readKey(key, null)) === null) notify(`${label} is already deleted`);
+      else throw new Error("Another client has changed this key, so it was not deleted.");
     },
   });
 }

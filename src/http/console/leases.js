@@ -1,60 +1,46 @@
 /** The tab for locks and leases. They are read through the leader, so they need a quorum. */
-import { html } from "./html.js";
-import { namePath, request, write } from "./api.js";
-import { bytesOfText, decodeName, nameLabel } from "./bytes.js";
+import { html, useRef } from "./html.js";
+import { write } from "./api.js";
+import { decodeUtf8 } from "./bytes.js";
 import { openDialog } from "./dialog.js";
-import { count, NONE, plural, duration } from "./format.js";
-import { periodically, usePages } from "./hooks.js";
+import { count, plural, duration } from "./format.js";
+import { usePages, useRead } from "./hooks.js";
 import { Card, EditButton, Facts, KeyLink, Pager, Status, Table, timeLeft } from "./components.js";
-import { Time } from "./revision-times.js";
+import { readableScopes } from "./key-api.js";
+import { pageOf, readLease, readLeases, readOwnKeysOf } from "./lease-api.js";
+import { leaseHash, LeaseLink, LockLink } from "./lease-link.js";
+import { lockOfLease } from "./lock-keys.js";
+import { Lock, LockList } from "./locks.js";
 import { navigate } from "./router.js";
-import { routeToHash, keysHash, apiPath } from "./routes.js";
+import { useScanPeriod } from "./scan-period.js";
 import { notify, state } from "./store.js";
 
-const PAGE = 10;
-const KEYS_IN_ROW = 2;
 const KEYS_PAGE = 20;
-const TIMEOUT = "2s";
 
 export function Leases() {
-  const { lease } = state.route;
+  const { lease, lock } = state.route;
   if (lease !== null) return html`<${Lease} key=${lease} id=${lease} />`;
-  return html`<${LockList} /><${LeaseList} />`;
+  if (lock !== null) return html`<${Lock} name=${decodeUtf8(lock) ?? lock} />`;
+  return html`<${Lists} />`;
 }
 
-async function readPage(path, parameters, signal) {
-  const page = await request(apiPath(path, { ...parameters, timeout: TIMEOUT }), { signal });
-  return { ...page, next: page.cursor };
+function Lists() {
+  const { data: scopes, error } = useRead(readableScopes, [], state.refreshes);
+  if (scopes === undefined) return html`<${Status} data=${scopes} error=${error} />`;
+  return html`<${LockList} scopes=${scopes} /><${LeaseList} scopes=${scopes} />`;
 }
 
-async function readLease(id, page, signal) {
-  const lease = await readPage(`/v1/leases/${id}`, { keys: true, ...page }, signal);
-  return { ...lease, keys: lease.keys.map(decodeName), expiresAt: Date.now() + lease.deadline_ms };
-}
-
-async function readLeases(cursor, signal) {
-  const page = await readPage("/v1/leases", { cursor, limit: PAGE }, signal);
-  const withKeys = page.items.map(({ id }) => {
-    return readLease(id, { limit: KEYS_IN_ROW }, signal).catch((error) => {
-      // The lease expired after it was listed.
-      if (error.code === "LEASE_NOT_FOUND") return [];
-      throw error;
-    });
-  });
-  return { ...page, items: (await Promise.all(withKeys)).flat() };
-}
-
-const leaseHash = (lease) => routeToHash({ tab: "leases", lease });
+const isOfLock = ({ id, items }) => lockOfLease(id, items) !== null;
 
 const LEASE_COLUMNS = [
-  ["ID", ({ id }) => html`<a class="key" href=${leaseHash(id)}>${id}</a>`],
+  ["ID", ({ id, items }) => html`<${LeaseLink} id=${id} keys=${items} />`],
   ["Keys", keysInRow, "wrap"],
   ["TTL", ({ ttl_ms: ms }) => duration(ms), "number"],
   ["Expires in", remaining, "number"],
-  ["", ({ id }) => html`<${RevokeButton} id=${id} />`, "action"],
+  ["", (lease) => !isOfLock(lease) && html`<${RevokeButton} id=${lease.id} />`, "action"],
 ];
 
-function keysInRow({ id, keys, next }) {
+function keysInRow({ id, items: keys, next }) {
   if (keys.length === 0) return html`<span class="hint">No keys</span>`;
   return html`<span class="chips">
     ${keys.map((key) => html`<${KeyLink} name=${key} />`)}
@@ -69,27 +55,44 @@ function remaining({ expiresAt, ttl_ms: ttlMs }) {
   </span>`;
 }
 
-function LeaseList() {
-  const { data, error, pager } = usePages(readLeases, [], periodically());
+function LeaseList({ scopes }) {
+  const read = (start, signal) => readLeases({ start, scopes }, signal);
+  const { data, error, pager } = useScanPeriod((trigger) => usePages(read, scopes, trigger));
+  const none = scopes.isAll ? "No leases. A key with a TTL also has one." : "No leases were found.";
+  const keyOf = (lease) => (isOfLock(lease) ? lease.items[0] : lease.id);
   return html`
-    <${Card} title="Leases" note=${count(state.overview?.store.leases)}>
+    <${Card} title="Leases" note=${scopes.isAll && count(state.overview?.store.leases)}>
       <${Status} data=${data} error=${error} />
-      ${
-        data?.items.length === 0 &&
-        html`<p class="empty">No leases. A key with a TTL also has one.</p>`
-      }
-      <${Table} columns=${LEASE_COLUMNS} rows=${data?.items} keyOf=${({ id }) => id} />
+      ${data?.items.length === 0 && html`<p class="empty">${none}</p>`}
+      <${Table} columns=${LEASE_COLUMNS} rows=${data?.items} keyOf=${keyOf} />
       <${Pager} label="leases" ...${pager} />
+      ${!scopes.isAll && html`<p class="hint">You see only the leases of your keys.</p>`}
+      ${data?.notes.map((note) => html`<p class="hint">${note}</p>`)}
     <//>
   `;
 }
 
+/** With `isPartial`, the lease also has keys that the user may not read. */
+async function readLeasePage(id, cursor, signal) {
+  try {
+    return await readLease(id, { cursor, limit: KEYS_PAGE }, signal);
+  } catch (error) {
+    if (error.code !== "PERMISSION_DENIED") throw error;
+    const lease = await readLease(id, null, signal);
+    const { items, scanned } = await readOwnKeysOf(id, signal);
+    return { ...lease, ...pageOf(items, cursor), scanned, isPartial: true };
+  }
+}
+
 function Lease({ id }) {
-  const read = (cursor, signal) => readLease(id, { cursor, limit: KEYS_PAGE }, signal);
-  const { data, error, pager } = usePages(read, id, periodically());
+  const read = (cursor, signal) => readLeasePage(id, cursor, signal);
+  const { data, error, pager } = useScanPeriod((trigger) => usePages(read, id, trigger));
+  // The link to the lock must outlast the lease.
+  const lock = useRef(null);
+  if (data !== undefined) lock.current = lockOfLease(id, data.items);
   const actions = html`
     <a class="button" href=${leaseHash(null)}>All leases</a>
-    ${data && html`<${RevokeButton} id=${id} />`}
+    ${data && !data.isPartial && lock.current === null && html`<${RevokeButton} id=${id} />`}
   `;
   const facts = data && [
     ["TTL", duration(data.ttl_ms)],
@@ -97,12 +100,20 @@ function Lease({ id }) {
     ["ID in etcdctl", BigInt(id).toString(16).padStart(16, "0")],
   ];
   const columns = [["Key", (key) => html`<${KeyLink} name=${key} />`]];
+  const isEmpty = data?.items.length === 0 && !data.isPartial;
   return html`
     <${Card} title=${`Lease ${id}`} actions=${actions} kind="lease">
       <${Status} data=${data} error=${error} />
+      ${
+        lock.current !== null &&
+        html`<p class="hint">
+          Each renewal of a lock replaces its lease. See <${LockLink} name=${lock.current} />.
+        </p>`
+      }
       ${data && html`<${Facts} kind="facts small" facts=${facts} />`}
-      ${data?.keys.length === 0 && html`<p class="empty">No keys are attached to this lease.</p>`}
-      <${Table} columns=${columns} rows=${data?.keys} keyOf=${(key) => key} />
+      ${isEmpty && html`<p class="empty">No keys are attached to this lease.</p>`}
+      <${Table} columns=${columns} rows=${data?.items} keyOf=${(key) => key} />
+      ${data?.isPartial && html`<p class="hint">This lease has keys that you cannot read.</p>`}
       <${Pager} label="keys" ...${pager} />
     <//>
   `;
@@ -112,7 +123,7 @@ function RevokeButton({ id }) {
   const ask = () => {
     openDialog({
       title: `Revoke lease ${id}?`,
-      text: "All keys that are attached to this lease will be deleted.",
+      text: "All keys that are attached to this lease will be deleted, and its locks released.",
       action: "Revoke",
       isDanger: true,
       async run() {
@@ -123,63 +134,4 @@ function RevokeButton({ id }) {
     });
   };
   return html`<${EditButton} class="danger" onClick=${ask}>Revoke…<//>`;
-}
-
-/** A lock is a queue of keys below this prefix. */
-const queueHash = (name) => keysHash({ prefix: bytesOfText(`locks/${encodeURIComponent(name)}/`) });
-
-/** A request without an owner gets a UUID from the client library, or 24 digits from the node. */
-const GENERATED_OWNER = /^([\da-f]{8})(?:(?:-[\da-f]{4}){3}-[\da-f]{12}|[\da-f]{16})$/;
-
-/** The client library appends a UUID to make each owner unique. */
-function ownerOf({ owner }) {
-  const [, start] = GENERATED_OWNER.exec(owner) ?? [];
-  if (start !== undefined) return `Unnamed (${start})`;
-  return nameLabel(owner.replace(/ [\da-f-]{36}$/, ""));
-}
-
-const LOCK_COLUMNS = [
-  ["Name", ({ name }) => html`<a class="key" href=${queueHash(name)}>${nameLabel(name)}</a>`],
-  ["Owner", ({ holder }) => (holder === null ? NONE : ownerOf(holder)), "wrap"],
-  ["Held since", heldSince, "wide"],
-  ["Fencing token", ({ holder }) => String(holder?.token ?? NONE), "number"],
-  ["Waiting", ({ waiting }) => count(waiting), "number"],
-  ["", releaseButton, "action"],
-];
-
-function heldSince({ holder }) {
-  if (!holder?.since) return NONE;
-  const age = duration(Date.now() - new Date(holder.since));
-  return html`<span><${Time} at=${holder.since} /> <span class="hint">(${age})</span></span>`;
-}
-
-function releaseButton({ name, holder }) {
-  const ask = () => {
-    openDialog({
-      title: `Release lock ${nameLabel(name)}?`,
-      text: `Its holder, ${ownerOf(holder)}, may still be working ` + "and is not notified.",
-      action: "Release",
-      isDanger: true,
-      async run() {
-        const path = apiPath(namePath("locks", name), { token: holder.token });
-        const { released } = await write("DELETE", path);
-        if (!released) throw new Error("This holder no longer has the lock.");
-        notify(`Released ${nameLabel(name)}`);
-      },
-    });
-  };
-  return holder && html`<${EditButton} class="danger" onClick=${ask}>Release…<//>`;
-}
-
-function LockList() {
-  const read = (cursor, signal) => readPage("/v1/locks", { cursor, limit: PAGE }, signal);
-  const { data, error, pager } = usePages(read, [], periodically());
-  return html`
-    <${Card} title="Locks">
-      <${Status} data=${data} error=${error} />
-      ${data?.items.length === 0 && html`<p class="empty">No locks are held.</p>`}
-      <${Table} columns=${LOCK_COLUMNS} rows=${data?.items} keyOf=${({ name }) => name} />
-      <${Pager} label="locks" ...${pager} />
-    <//>
-  `;
 }

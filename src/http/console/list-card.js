@@ -1,16 +1,10 @@
-/** Components and helpers shared by the lists of users, roles and tokens. */
+/** The card of the lists of users, roles and tokens. */
 import { html } from "./html.js";
-import { namePath, write } from "./api.js";
-import { nameLabel } from "./bytes.js";
-import { openDialog } from "./dialog.js";
 import { count } from "./format.js";
 import { useSlice } from "./hooks.js";
 import { Card, EditButton, Pager, Table } from "./components.js";
-import { notify } from "./store.js";
 
 const PAGE = 10;
-/** The name of the user and of the role that have full access. */
-export const ROOT = "root";
 
 export function ListCard({ noun, columns, rows, onCreate }) {
   const { shown, pager } = useSlice(rows, PAGE);
@@ -27,22 +21,4 @@ export function ListCard({ noun, columns, rows, onCreate }) {
       <${Pager} label="${noun}s" ...${pager} />
     <//>
   `;
-}
-
-/** Rejects a name in use, because the API's PUT would overwrite the existing user or role. */
-export function mustBeNew(name, existing) {
-  if (existing.some((each) => each.name === name)) throw new Error("This name is already in use.");
-}
-
-export function askToDelete(noun, name, text) {
-  openDialog({
-    title: `Delete ${noun} ${nameLabel(name)}?`,
-    text,
-    action: "Delete",
-    isDanger: true,
-    async run() {
-      await write("DELETE", namePath(`${noun}s`, name));
-      notify(`Deleted ${noun} ${nameLabel(name)}`);
-    },
-  });
 }

@@ -1,9 +1,10 @@
 /** The console's entry point: the page layout and the view of each tab. */
 import { html, render } from "./html.js";
-import { LockButton, SignIn, User } from "./access.js";
+import { LockButton, User } from "./access.js";
 import { keyLabel } from "./bytes.js";
 import { Cluster } from "./cluster.js";
-import { Dialog, isDialogOpen } from "./dialog.js";
+import { Dialog } from "./dialog.js";
+import { keepFocus } from "./focus.js";
 import { healthOf, OtherNodes } from "./health.js";
 import { HideValues, restoreHiddenValues } from "./hidden-values.js";
 import { periodically, useRead } from "./hooks.js";
@@ -13,6 +14,7 @@ import { startPolling } from "./poll.js";
 import { readHistory } from "./revision-times.js";
 import { navigate, startRouter } from "./router.js";
 import { routeToHash, TABS } from "./routes.js";
+import { SignIn } from "./sign-in.js";
 import { change, onChange, state } from "./store.js";
 import { Usage } from "./usage.js";
 import { Users } from "./users.js";
@@ -35,8 +37,8 @@ function App() {
   const View = needsUser ? SignIn : isKnown ? VIEWS[route.tab].View : null;
   return html`
     <${Header} />
-    <main>
-      ${!needsUser && route.tab !== "cluster" && html`<${Outage} />`}
+    <main key=${state.sessionChanges}>
+      ${(needsUser || route.tab !== "cluster") && html`<${Outage} />`}
       ${View && html`<${View} />`}
     </main>
     <${Footer} />
@@ -131,7 +133,8 @@ function titleOf({ route, needsUser }) {
 document.addEventListener("keydown", (event) => {
   const [target] = event.composedPath();
   const isTyping = target.isContentEditable || /^(INPUT|TEXTAREA|SELECT)$/.test(target.tagName);
-  if (event.key !== "/" || isTyping || event.ctrlKey || event.metaKey || isDialogOpen()) return;
+  if (event.key !== "/" || isTyping || event.ctrlKey || event.metaKey) return;
+  if (state.dialog !== null || state.needsUser) return;
   event.preventDefault();
   if (state.route.tab !== "keys") navigate("#/keys");
   // The view is drawn in a microtask.
@@ -143,6 +146,7 @@ onChange(() => {
   document.title = `${titleOf(state)} · Quorate`;
   render(html`<${App} />`, document.body);
 });
+keepFocus();
 restoreHiddenValues();
 startRouter();
 void startPolling();

@@ -1,6 +1,7 @@
-/** Reads the overview once a second, except while the page is hidden or needs a sign-in. */
+/** Polls the node once a second, except while the page is hidden. */
 import { request } from "./api.js";
-import { failOver } from "./failover.js";
+import { failOver, readNode } from "./failover.js";
+import { beginAnonymousSession, noteUser, onSessionChange } from "./session.js";
 import { change, leaderOf, refresh, state } from "./store.js";
 
 const POLL_MS = 1_000;
@@ -16,41 +17,56 @@ let timer = null;
 let isPolling = false;
 let revisionAt = 0;
 
-export async function poll() {
-  if (isPolling || document.hidden || state.needsUser) return;
+async function poll() {
+  if (isPolling || document.hidden) return;
   clearTimeout(timer);
   isPolling = true;
+  const { sessionChanges } = state;
   const startedAt = performance.now();
-  try {
-    applyOverview(await request("/v1/overview", { signal: AbortSignal.timeout(TIMEOUT_MS) }));
-  } catch (error) {
-    const isOutage = error.status === 0 || error.status >= 500;
-    const overview = isOutage ? await failOver() : null;
-    if (overview !== null) applyOverview(overview);
-    else if (!state.needsUser) {
-      addSample(null);
-      change({ problem: error });
-    }
-  }
+  await pollOnce();
+  if (state.sessionChanges !== sessionChanges) return;
   isPolling = false;
   timer = setTimeout(poll, Math.max(100, POLL_MS - (performance.now() - startedAt)));
 }
 
+async function pollOnce() {
+  let response;
+  try {
+    response = await readNode(TIMEOUT_MS);
+  } catch (error) {
+    response = error.isOutage || error.status >= 500 ? await failOver(error) : null;
+    if (response === null) {
+      addSample(null);
+      change({ problem: error });
+      return;
+    }
+  }
+  if (!state.needsUser) applyOverview(response);
+  else if (response.required) change({ problem: null, availableAt: Date.now() });
+  else beginAnonymousSession();
+}
+
 export function startPolling() {
   document.addEventListener("visibilitychange", () => void poll());
+  // The poll of the earlier session never ends: see `withinSession`.
+  onSessionChange(() => {
+    isPolling = false;
+    void poll();
+  });
   return poll();
 }
 
 function applyOverview(overview) {
-  if (state.needsUser) return;
   const leader = leaderOf(overview);
   const isFirst = state.overview === null;
   const isRecent = (overview.cluster.leader_for_ms ?? Infinity) < NEW_LEADER_MS;
   const isElected = leader !== null && leader !== state.lastLeader && (!isFirst || isRecent);
   // A restore changes the cluster id, and invalidates the old cluster's revisions.
-  if (!isFirst && overview.cluster.id !== state.overview.cluster.id) refresh(null);
-  else if (state.problem !== null) refresh();
-  if (isFirst || state.problem !== null) void readUser();
+  const isOtherCluster = !isFirst && overview.cluster.id !== state.overview.cluster.id;
+  const hasOtherRights = !isFirst && overview.auth_revision !== state.overview.auth_revision;
+  if (isOtherCluster) refresh(null);
+  else if (state.problem !== null || hasOtherRights) refresh();
+  if (isOtherCluster || overview.auth_revision !== state.userReadAt) void readUser(overview);
   if (Date.now() - revisionAt >= REVISION_MS && overview.store.revision !== state.revision) {
     revisionAt = Date.now();
     state.revision = overview.store.revision;
@@ -61,15 +77,17 @@ function applyOverview(overview) {
     overview,
     heardAt: Date.now(),
     problem: null,
-    ...(leader !== null && { lastLeader: leader }),
+    ...(leader !== null && { lastLeader: leader, availableAt: Date.now() }),
     ...(isElected && { electedAt: Date.now() }),
   });
 }
 
 /** The user may come from a session before a reload, or from a client certificate. */
-async function readUser() {
+async function readUser({ auth_revision: userReadAt }) {
+  change({ userReadAt });
   const auth = await request("/v1/auth").catch(() => null);
-  if (auth !== null && !state.needsUser) change({ user: auth.user });
+  if (auth === null) change({ userReadAt: null });
+  else noteUser(auth.user);
 }
 
 /** Merges new events with earlier ones, because a node's events are lost when it fails. */

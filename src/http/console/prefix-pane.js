@@ -116,13 +116,25 @@ function Actions({ total }) {
 
 function askToDelete(prefix, total) {
   const label = keyLabel(prefix);
-  openDialog({
+  const hasLocks = prefix.startsWith(LOCKS_PREFIX) || LOCKS_PREFIX.startsWith(prefix);
+  const locks = hasLocks ? " Deleting the keys of a lock releases it, and notifies nobody." : "";
+  const textOf = (keys) => `This prefix currently has ${plural(keys, "key")}.${locks}`;
+  let isRecounted = false;
+  const dialog = openDialog({
     title: `Delete all keys that begin with ${label}?`,
-    text: `This prefix currently has ${plural(total, "key")}.`,
+    text: textOf(total),
     fields: [{ name: "name", label: "Type the prefix to confirm", mustBe: label }],
     action: "Delete",
     isDanger: true,
-    async run() {
+    async run(_, { signal }) {
+      const current = await countKeys({ prefix, revision: null });
+      signal.throwIfAborted();
+      // A prefix that grows all the time is refused only once.
+      if (current > total && !isRecounted) {
+        isRecounted = true;
+        dialog.update({ text: textOf(current) });
+        throw new Error("Keys were added meanwhile. Nothing was deleted, so confirm again.");
+      }
       const { deleted, revision } = await deletePrefix(prefix);
       const text = `Deleted ${plural(deleted, "key")}`;
       if (deleted === 0) notify(text);

@@ -10,8 +10,6 @@ const BATCH = 400;
 const CACHED_MAX = 10_000;
 const RETRY_MS = 3_000;
 
-/** Times by revision. Null while it is being read, or if the revision has no time. */
-const times = new Map();
 const wanted = [];
 let clusterId = null;
 
@@ -22,6 +20,8 @@ export function readHistory(parameters, signal) {
 
 /** Returns an RFC 3339 time, or null if it is not known. */
 export function timeOfRevision(revision) {
+  // An entry is null while it is being read, or if the revision has no time.
+  const { times } = state;
   const id = state.overview?.cluster.id;
   if (id !== clusterId || times.size >= CACHED_MAX) times.clear();
   clusterId = id;
@@ -37,6 +37,7 @@ function readWanted() {
 }
 
 async function readTimes(revisions) {
+  const { times } = state;
   const found = await readHistory({ revisions: revisions.join() }).catch(() => null);
   for (const { revision, time } of found?.times ?? []) times.set(revision, time);
   const later = revisions.filter((revision) => revision > (found?.current_revision ?? 0));

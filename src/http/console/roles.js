@@ -1,24 +1,29 @@
 /** Roles and their permissions. */
 import { html } from "./html.js";
-import { namePath, write } from "./api.js";
+import { askToDelete, dependentsOf, nameWarnings, ROOT, saveAccount } from "./accounts.js";
 import { decodeField, keyLabel, nameLabel } from "./bytes.js";
 import { openDialog } from "./dialog.js";
+import { plural } from "./format.js";
 import { useSlice } from "./hooks.js";
-import { askToDelete, ListCard, mustBeNew, ROOT } from "./list-card.js";
+import { ListCard } from "./list-card.js";
 import { EditButton, Pager } from "./components.js";
-import { notify } from "./store.js";
+import { permissionError, permissionWarning } from "./permission-rules.js";
 
 const RIGHTS = { read: "Read", write: "Write", readwrite: "Read and write" };
 /** Scope labels, by the API field that holds the permission's first key. */
 const SCOPES = { prefix: "Prefix", key: "Key", start: "Range" };
 const PAGE = 5;
+const NAMED_USERS_MAX = 10;
 
-export function Roles({ roles, isAdmin }) {
-  const remove = ({ name }) => askToDelete("role", name, "Its users will lose its permissions.");
+export function Roles({ accounts }) {
+  const { roles, isAdmin } = accounts;
+  const remove = ({ name }) => {
+    askToDelete({ noun: "role", name, seen: accounts }, lossOf(accounts, name));
+  };
   const actions = (role) => {
     if (role.name === ROOT) return null;
     return html`<span class="actions">
-      <${EditButton} onClick=${() => editRole(role, roles)}>Edit<//>
+      <${EditButton} onClick=${() => editRole(role, accounts)}>Edit<//>
       <${EditButton} class="danger" onClick=${() => remove(role)}>Delete…<//>
     </span>`;
   };
@@ -27,8 +32,16 @@ export function Roles({ roles, isAdmin }) {
     ["Permissions", (role) => html`<${Permissions} ...${role} />`, "wrap"],
     ...(isAdmin ? [["", actions, "action"]] : []),
   ];
-  const create = isAdmin && (() => editRole(null, roles));
+  const create = isAdmin && (() => editRole(null, accounts));
   return html`<${ListCard} noun="role" columns=${columns} rows=${roles} onCreate=${create} />`;
+}
+
+function lossOf(accounts, name) {
+  const users = dependentsOf(accounts, { noun: "role", name });
+  if (users.length === 0) return "No user has this role.";
+  const names = users.slice(0, NAMED_USERS_MAX).map(nameLabel).join(", ");
+  const more = users.length > NAMED_USERS_MAX ? " and others" : "";
+  return `${plural(users.length, "user")} will lose its permissions: ${names}${more}.`;
 }
 
 function Permissions({ name, permissions, operator }) {
@@ -63,24 +76,48 @@ function permissionOf({ right, scope, text, end, encoding }) {
 const NEW_ROW = { right: "read", scope: "prefix", text: "", end: "" };
 
 /** Opens the role dialog. `role` is null to create one. */
-function editRole(role, roles) {
+function editRole(role, seen) {
   const operates = "Operator: can change members and leadership, compact, and save snapshots";
+  const stored = role?.permissions.map(rowOf) ?? [];
+  // A row that the user has not edited is still the same object.
+  const edited = (rows) => rows.filter((row) => !stored.includes(row));
   openDialog({
     title: role ? `Edit role ${nameLabel(role.name)}` : "New role",
     isWide: true,
     fields: [
       ...(role ? [] : [{ name: "name", label: "Name", isRequired: true }]),
-      { name: "rows", Input: PermissionRows, value: role?.permissions.map(rowOf) ?? [] },
+      { name: "rows", Input: PermissionRows, value: stored },
       { name: "operator", type: "checkbox", label: operates, value: role?.operator ?? false },
     ],
     action: role ? "Save" : "Create",
-    async run({ name = role.name, rows, operator }) {
-      if (role === null) mustBeNew(name, roles);
+    warn({ name, rows }) {
+      if (roleError(name, edited(rows)) !== null) return [];
+      const ofRows = edited(rows).flatMap((row) => permissionWarning(row) ?? []);
+      return [...(role ? [] : nameWarnings(name)), ...ofRows];
+    },
+    run({ name = role.name, rows, operator }, attempt) {
+      const error = roleError(name, edited(rows));
+      if (error !== null) throw new Error(error);
       const body = { permissions: rows.map(permissionOf), operator };
-      await write("PUT", namePath("roles", name), { body });
-      notify(`Saved role ${nameLabel(name)}`);
+      // A new role gets its permissions in a second step, which may have failed.
+      const isWanted = (found) =>
+        found !== null && grantsNoMore(found, body) && (role === null || grantsNoMore(body, found));
+      const change = { noun: "role", name, seen, body, isNew: role === null, isWanted };
+      return saveAccount(change, attempt);
     },
   });
+}
+
+function roleError(name, rows) {
+  if (name === ROOT) return "The role root is built in, and has full access. Choose another name.";
+  return rows.map(permissionError).find(Boolean) ?? null;
+}
+
+/** Whether the `other` role has all permissions of the first. */
+function grantsNoMore({ permissions, operator }, other) {
+  const textOf = (permission) => JSON.stringify(rowOf(permission));
+  const texts = other.permissions.map(textOf);
+  return (other.operator || !operator) && permissions.every((one) => texts.includes(textOf(one)));
 }
 
 function PermissionRows({ value: rows, set }) {

@@ -5,7 +5,7 @@
 import { bytesOfText, hexOfByte } from "./bytes.js";
 
 export const TABS = ["cluster", "keys", "usage", "leases", "users"];
-const PARAMETERS = ["key", "prefix", "lease", "revision", "view"];
+const PARAMETERS = ["key", "prefix", "lease", "lock", "revision", "view", "select"];
 
 /** Parses a fragment. Unknown and invalid parts are ignored. */
 export function parseRoute(hash) {
@@ -23,8 +23,10 @@ export function parseRoute(hash) {
     key,
     prefix: key === null ? (given.get("prefix") ?? "") : null,
     lease: /^\d{1,20}$/.test(given.get("lease") ?? "") ? given.get("lease") : null,
+    lock: given.get("lock") || null,
     revision: revision ? Number(revision) : null,
     view: given.get("view") ?? null,
+    select: given.get("select") === "none" ? "none" : null,
   };
 }
 

@@ -1,9 +1,11 @@
 /** Finds keys that contain a text, by scanning their names until a page of results is full. */
-import { html, useLayoutEffect, useState } from "./html.js";
-import { bytesOfText, keyLabel, parentFolders } from "./bytes.js";
+import { html, useLayoutEffect, useRef, useState } from "./html.js";
+import { bytesOfText, decodeUtf8, keyLabel, parentFolders } from "./bytes.js";
 import { count, plural } from "./format.js";
-import { listKeys, readableKeys, scanKeys } from "./key-api.js";
-import { Pager, Problem } from "./components.js";
+import { whenKeysChange } from "./hooks.js";
+import { readableScopes, scanKeys, scanScopes } from "./key-api.js";
+import { Pager } from "./components.js";
+import { Problem } from "./problem.js";
 import { readHistory } from "./revision-times.js";
 import { navigate } from "./router.js";
 import { keysHash } from "./routes.js";
@@ -13,20 +15,9 @@ import { eventsOf } from "./watch.js";
 
 const PAGE = 50;
 const TYPING_MS = 250;
-
-/** The keys and prefixes to search: all keys, or those that the user can read. */
-async function scopesOf(signal) {
-  try {
-    await listKeys({ prefix: "", limit: 1 }, signal);
-    return [{ key: "", isFolder: true }];
-  } catch (error) {
-    if (error.code !== "PERMISSION_DENIED") throw error;
-    const { items } = await readableKeys(signal);
-    const covers = (outer, inner) =>
-      outer !== inner && outer.isFolder && inner.key.startsWith(outer.key);
-    return items.filter((item) => !items.some((other) => covers(other, item)));
-  }
-}
+/** After a change of keys, a search is repeated, but rests for a multiple of the time it took. */
+const REST_FACTOR = 4;
+const REST_MIN_MS = 2_000;
 
 function isReadable(prefix, scopes) {
   return scopes.some(({ key, isFolder }) => isFolder && prefix.startsWith(key));
@@ -39,25 +30,32 @@ async function* existingMatches({ text, revision, onScanned }, scopes, signal) {
   if (hasStart) {
     for await (const { key } of scanKeys({ prefix: start, revision }, signal)) yield key;
   }
-  for (const scope of scopes) {
-    const items = scope.isFolder ? scanKeys({ prefix: scope.key, revision }, signal) : [scope];
-    for await (const { key } of items) {
-      onScanned();
-      if (hasStart && key.startsWith(start)) continue;
-      if (contains(key, text)) yield key;
-    }
+  for await (const { key } of scanScopes({ scopes, revision }, signal)) {
+    onScanned();
+    if (hasStart && key.startsWith(start)) continue;
+    if (contains(key, text)) yield key;
   }
 }
 
+/** Removes the differences that a user cannot see or type: case, spaces and the normal form. */
+function folded(text) {
+  const visible = text.replace(/\p{Cf}/gu, "").replace(/\s+/g, " ");
+  return visible.normalize("NFD").toLowerCase().replaceAll("ς", "σ");
+}
+
+/** The text can be the name as it is stored, or as the console shows it, with `\xNN`. */
 function contains(name, text) {
-  return keyLabel(name).toLowerCase().includes(text.toLowerCase());
+  const wanted = folded(text) || text;
+  const forms = new Set([decodeUtf8(name) ?? "", keyLabel(name)]);
+  return [...forms].some((form) => folded(form).includes(wanted));
 }
 
 async function* deletedKeys(scopes, until, signal) {
   const { oldest_revision: since } = await readHistory({}, signal);
   for (const scope of scopes) {
     const target = scope.isFolder ? { prefix: scope.key } : { key: scope.key };
-    for await (const { key, revision } of eventsOf(target, { since, events: "delete" }, signal)) {
+    const query = { since, events: "delete,expire" };
+    for await (const { key, revision } of eventsOf(target, query, signal)) {
       if (revision > until || (key === undefined && revision === until)) break;
       if (key !== undefined) yield key;
     }
@@ -67,7 +65,8 @@ async function* deletedKeys(scopes, until, signal) {
 /** Yields the existing keys, and then the deleted ones. A folder that is gone is one result. */
 async function* matches(query, signal) {
   await new Promise((resolve) => setTimeout(resolve, TYPING_MS));
-  const scopes = await scopesOf(signal);
+  const { items: scopes, rangeCount } = await readableScopes(signal);
+  query.onRanges(rangeCount);
   // All pages are read at one revision, or a key that moves could be found twice or not at all.
   const revision =
     query.revision ?? (await readHistory({ min_revision: state.minRevision }, signal)).revision;
@@ -90,16 +89,20 @@ async function* matches(query, signal) {
 function startSearch(text, revision) {
   const controller = new AbortController();
   const search = { found: [], scanned: 0, wanted: 0, isBusy: false, isDone: false, error: null };
+  search.startedWith = { refreshes: state.refreshes, keys: whenKeysChange() };
+  const onRanges = (rangeCount) => Object.assign(search, { rangeCount });
   const onScanned = () => {
     search.scanned += 1;
     redrawSoon();
   };
-  const results = matches({ text, revision, onScanned }, controller.signal);
+  const results = matches({ text, revision, onScanned, onRanges }, controller.signal);
   search.stop = () => controller.abort();
   search.find = async (wanted) => {
     search.wanted = wanted;
-    if (search.isBusy) return;
+    if (search.isBusy || search.isDone || search.found.length >= wanted) return;
     search.isBusy = true;
+    redrawSoon();
+    const startedAt = Date.now();
     try {
       while (!search.isDone && search.found.length < search.wanted) {
         const { value, done } = await results.next();
@@ -111,6 +114,7 @@ function startSearch(text, revision) {
       Object.assign(search, { error, isDone: true });
     }
     search.isBusy = false;
+    search.restsUntil = Date.now() + Math.max(REST_MIN_MS, REST_FACTOR * (Date.now() - startedAt));
     redrawSoon();
   };
   return search;
@@ -125,20 +129,44 @@ function enter({ found, isDone }, text) {
   return true;
 }
 
+function isOutdated({ startedWith, isBusy, error, restsUntil }) {
+  if (startedWith.refreshes !== state.refreshes) return true;
+  const hasCause = error !== null || startedWith.keys !== whenKeysChange();
+  return hasCause && !isBusy && Date.now() >= restsUntil;
+}
+
+/**
+ * Returns the search for the first `wanted` results, or null at first. An outdated search stays
+ * until its successor has found as many.
+ */
+function useSearch(text, wanted) {
+  const { revision } = state.route;
+  const searches = useRef({ shown: null, next: null }).current;
+  useLayoutEffect(() => {
+    Object.assign(searches, { shown: startSearch(text, revision), next: null });
+    return () => [searches.shown, searches.next].forEach((search) => search?.stop());
+  }, [revision]);
+  useLayoutEffect(() => void searches.shown.find(wanted), [searches.shown, revision, wanted]);
+  useLayoutEffect(() => {
+    if (searches.next !== null || !isOutdated(searches.shown)) return;
+    const next = startSearch(text, revision);
+    searches.next = next;
+    void next.find(wanted).then(() => {
+      if (searches.next !== next) return;
+      searches.shown.stop();
+      Object.assign(searches, { shown: next, next: null });
+    });
+  });
+  return searches.shown;
+}
+
 /** `onEntered` is given while a press of Enter waits for the results. */
 export function Search({ text, onEntered }) {
-  const { revision } = state.route;
-  const [{ search, page }, setPlace] = useState({ search: null, page: 0 });
-  const show = (current, wanted) => {
-    // Find one extra result, to know whether there is a next page.
-    void current.find((wanted + 1) * PAGE + 1);
-    setPlace({ search: current, page: wanted });
-  };
-  useLayoutEffect(() => {
-    const started = startSearch(text, revision);
-    show(started, page);
-    return started.stop;
-  }, [revision, state.refreshes]);
+  const [wantedPage, show] = useState(0);
+  // Find one extra result, to know whether there is a next page.
+  const search = useSearch(text, (wantedPage + 1) * PAGE + 1);
+  const lastPage = search?.isDone ? Math.ceil(search.found.length / PAGE) - 1 : Infinity;
+  const page = Math.max(0, Math.min(wantedPage, lastPage));
   useLayoutEffect(() => {
     if (onEntered && search !== null && enter(search, text)) onEntered();
   });
@@ -148,6 +176,10 @@ export function Search({ text, onEntered }) {
   return html`
     <p class="hint" aria-live="polite">${error === null && summaryOf(search)}</p>
     <${Problem} error=${error} />
+    ${
+      search.rangeCount > 0 &&
+      html`<p class="hint">Your ${plural(search.rangeCount, "key range")} cannot be searched.</p>`
+    }
     <ul>
       ${found.slice(page * PAGE, (page + 1) * PAGE).map((result) => {
         const label = marked(keyLabel(result.name), text);
@@ -155,8 +187,8 @@ export function Search({ text, onEntered }) {
       })}
     </ul>
     <${Pager} label="results" text=${`Page ${page + 1}`} isNeeded=${page > 0 || hasNext}
-      onPrevious=${page > 0 ? () => show(search, page - 1) : null}
-      onNext=${hasNext ? () => show(search, page + 1) : null} />
+      onPrevious=${page > 0 ? () => show(page - 1) : null}
+      onNext=${hasNext ? () => show(page + 1) : null} />
   `;
 }
 

@@ -1,8 +1,8 @@
 /** Selects the time or revision that the Keys tab shows. The bar appears only on request. */
 import { html, useLayoutEffect, useRef, useState } from "./html.js";
-import { Problem } from "./components.js";
+import { Problem } from "./problem.js";
 import { localInput, parseLocalInput } from "./format.js";
-import { useKeyedState } from "./hooks.js";
+import { useAction, useKeyedState } from "./hooks.js";
 import { reachOf, readHistory, timeOfRevision } from "./revision-times.js";
 import { navigate } from "./router.js";
 import { keysHash } from "./routes.js";
@@ -24,12 +24,25 @@ function close() {
   if (state.route.revision !== null) show(null);
 }
 
+/** Resolves to the revision at a local time. */
+async function revisionAt(time, history) {
+  const at = parseLocalInput(time).toISOString();
+  try {
+    return (await readHistory({ at, min_revision: state.minRevision })).revision;
+  } catch (cause) {
+    if (cause.code === "REVISION_IN_FUTURE")
+      throw new Error("This time is in the future.", { cause });
+    if (cause.code !== "REVISION_COMPACTED" || history === undefined) throw cause;
+    throw new Error(`The history reaches back only to ${reachOf(history)}.`, { cause });
+  }
+}
+
 /** `history` is a response of `readHistory`, or undefined. */
 export function TimeBar({ history }) {
   const { route, minRevision } = state;
   /** `{ time }` or `{ revision }` as the user has typed or dragged it, before it is applied. */
   const [pending, setPending] = useKeyedState(route.revision, {});
-  const [error, setError] = useKeyedState([route.revision, pending], null);
+  const { run, error } = useAction([route.revision, pending.time, pending.revision]);
   const [openedAt] = useState(Date.now);
   const input = useRef(null);
   useLayoutEffect(() => {
@@ -40,18 +53,15 @@ export function TimeBar({ history }) {
   const revision = pending.revision === undefined ? route.revision : Number(pending.revision);
   const isValid = Number.isSafeInteger(revision) && revision > 0;
   const time = isValid ? timeOfRevision(revision) : openedAt;
-  const submit = async (event) => {
+  const submit = (event) => {
     event.preventDefault();
-    try {
-      if (pending.revision !== undefined) return show(revision || null);
-      if (pending.time === undefined) return undefined;
-      const at = parseLocalInput(pending.time).toISOString();
-      return show((await readHistory({ at, min_revision: minRevision })).revision);
-    } catch (failure) {
-      const isOld = failure.code === "REVISION_COMPACTED" && history !== undefined;
-      if (isOld) return setError(`The history reaches back only to ${reachOf(history)}.`);
-      const isAhead = failure.code === "REVISION_IN_FUTURE";
-      return setError(isAhead ? "This time is in the future." : failure);
+    if (pending.revision !== undefined) show(revision || null);
+    else if (pending.time !== undefined) {
+      void run(async () => {
+        const found = await revisionAt(pending.time, history);
+        // The user may have opened another view meanwhile.
+        if (state.route === route) show(found);
+      });
     }
   };
   const onRevision = ({ target }) => setPending({ revision: target.value });

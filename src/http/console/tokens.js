@@ -1,14 +1,21 @@
 /** The list of API tokens, with dialogs to create and revoke them. */
 import { html } from "./html.js";
-import { basic, hasSession, isOwnToken, namePath, write } from "./api.js";
+import { basic, namePath, write } from "./api.js";
 import { nameLabel } from "./bytes.js";
 import { openDialog } from "./dialog.js";
 import { NONE, duration } from "./format.js";
 import { ListCard } from "./list-card.js";
 import { EditButton } from "./components.js";
+import { sessionCredentials } from "./session.js";
 import { notify } from "./store.js";
 
 const DAY_SECONDS = 86_400;
+const DAYS_MAX = 36_500;
+
+/** Whether this is the token of the console's own session. */
+function isOwnToken(id) {
+  return sessionCredentials()?.id === id;
+}
 
 const COLUMNS = [
   [
@@ -45,7 +52,7 @@ function askToRevoke({ id, user }) {
 
 function askToCreate(auth, users) {
   // A token cannot create other tokens, and the console's session is one.
-  const needsPassword = auth.enabled && hasSession();
+  const needsPassword = auth.enabled && sessionCredentials() !== null;
   const password = { type: "password", autocomplete: "current-password", isRequired: true };
   openDialog({
     title: "New token",
@@ -57,7 +64,8 @@ function askToCreate(auth, users) {
     ],
     action: "Create",
     async run({ user, purpose, days, password: given }) {
-      if (!(Number(days) > 0)) throw new Error("Enter a positive number of days.");
+      const isValid = Number(days) > 0 && Number(days) <= DAYS_MAX;
+      if (!isValid) throw new Error("Enter a positive number of days, up to a hundred years.");
       const body = { user, purpose, ttl: Number(days) * DAY_SECONDS };
       const authorization = needsPassword ? basic(auth.user, given) : undefined;
       const { token } = await write("POST", "/v1/tokens", { body, authorization });

@@ -1,13 +1,15 @@
 /** Previews an undo, asks for confirmation, and reports the keys that were left out. */
 import { html, useEffect, useState } from "./html.js";
 import { keyLabel } from "./bytes.js";
-import { Pager, Problem } from "./components.js";
+import { Pager } from "./components.js";
+import { Problem } from "./problem.js";
 import { openDialog } from "./dialog.js";
 import { count, plural, toSentence } from "./format.js";
-import { useSlice } from "./hooks.js";
+import { periodically, useRead, useSlice } from "./hooks.js";
 import { withTime } from "./revision-times.js";
 import { navigate } from "./router.js";
 import { keysHash } from "./routes.js";
+import { chooseSelection, chosenSelection, isSelected, selectionOf } from "./selection.js";
 import { animate, change, notify, state } from "./store.js";
 import { applyPlan, planUndo, problemOf } from "./undo-plan.js";
 import { LeftOutStep, UndoStep } from "./undo-step.js";
@@ -33,12 +35,9 @@ export function planAndAsk(wanted, choices = []) {
     .filter((each) => each !== wanted)
     .map((each) => ({
       title: `Preview ${nameOf(each)}`,
-      run(close) {
-        close();
-        return planAndAsk(each, choices);
-      },
+      run: () => planAndAsk(each, choices),
     }));
-  return askToUndo(planUndo(wanted), alternatives);
+  return askToUndo((signal) => planUndo(wanted, signal), alternatives);
 }
 
 function nameOf({ target, changedAt }) {
@@ -46,23 +45,30 @@ function nameOf({ target, changedAt }) {
   return keyLabel(target.key ?? target.prefix) || "all keys";
 }
 
-/** Opens the preview of a plan, or of the promise of one. It works while editing is off. */
-export async function askToUndo(planned, alternatives = []) {
+/** Opens the preview of the plan that `read(signal)` returns. It works while editing is off. */
+export async function askToUndo(read, alternatives = []) {
+  const body = html`<p class="hint" role="status">Loading the preview…</p>`;
+  const dialog = openDialog({ title: "Preparing the undo", body, isWide: true });
+  addEventListener("popstate", dialog.cancel);
   try {
-    const plan = await planned;
-    preview(plan, await problemOf(plan), alternatives);
+    const plan = await read(dialog.signal);
+    const problem = await problemOf(plan);
+    dialog.update({ ...previewOf(plan, { problem, dialog }), alternatives });
   } catch (error) {
-    notify(toSentence(error.message), true);
+    if (!dialog.signal.aborted) notify(toSentence(error.message), true);
+    dialog.cancel();
   }
+  removeEventListener("popstate", dialog.cancel);
 }
 
-function preview(plan, problem, alternatives) {
+function previewOf(plan, { problem, dialog }) {
   const { revision, steps } = plan;
   const byAction = Object.groupBy(steps, ({ action, reason }) => reason ?? action);
-  const job = { total: steps.length, done: 0, leftOut: [], isStarted: false };
-  const stop = new AbortController();
+  const job = { total: steps.length, written: new Map(), leftOut: [], isStarted: false };
   const hasWrites = steps.some(({ action }) => action !== "skip");
-  openDialog({
+  const lostTtls = (byAction.update ?? []).filter(({ addedTtls }) => addedTtls < 0).length;
+  const onRoom = () => dialog.update(previewOf(plan, { problem: null, dialog }));
+  return {
     title: `Return ${nameOf(plan)} to revision ${withTime(revision)}?`,
     text: hasWrites
       ? "A key that another client changes meanwhile is reported, and not overwritten."
@@ -72,18 +78,40 @@ function preview(plan, problem, alternatives) {
         ${Object.entries(ACTIONS).map(([action, text]) => {
           return byAction[action] && html`<li>${text(plural(byAction[action].length, "key"))}</li>`;
         })}
+        ${lostTtls > 0 && html`<li>Remove the TTL of ${plural(lostTtls, "key")}.</li>`}
       </ul>
       <${Keys} Item=${UndoStep} items=${steps.map((step) => ({ plan, step }))} />
-      <${Problem} error=${problem && `${toSentence(problem)} Make room first.`} />
+      ${
+        revertsLaterChange(plan) &&
+        html`<p class="problem warning">This also reverts a change that came after your undo.</p>`
+      }
+      ${problem && html`<${NoRoom} plan=${plan} problem=${problem} onRoom=${onRoom} />`}
       <${Progress} job=${job} />
     `,
     action: hasWrites && !problem && (state.isUnlocked ? "Undo" : "Enable editing and undo"),
-    alternatives,
     isDanger: true,
-    isWide: true,
-    onCancel: () => stop.abort(new Error("you cancelled it")),
-    run: () => write(plan, job, stop.signal),
-  });
+    run: (_, { signal }) => write(plan, job, signal),
+  };
+}
+
+/** The route that compares the target with its state before an undo. */
+function reviewRoute(target, revision) {
+  return { ...target, revision, view: "compare", select: "none" };
+}
+
+/** The review of a single key has no selection that could leave out a later change. */
+function revertsLaterChange({ target, revision, steps }) {
+  const own = target.key === undefined ? null : chosenSelection(reviewRoute(target, revision));
+  return own !== null && steps.some((step) => !isSelected(own, step));
+}
+
+/** Shows why the plan does not fit the quotas, until it does. */
+function NoRoom({ plan, problem, onRoom }) {
+  const { data = problem } = useRead(() => problemOf(plan), [], periodically());
+  useEffect(() => {
+    if (data === null) onRoom();
+  }, [data]);
+  return html`<${Problem} error=${data && `${toSentence(data)} Make room first.`} />`;
 }
 
 async function write(plan, job, signal) {
@@ -91,30 +119,45 @@ async function write(plan, job, signal) {
   change({ isUnlocked: true });
   // Other clients may have used the space since the preview.
   const problem = await problemOf(plan);
+  signal.throwIfAborted();
   if (problem !== null) throw new Error(`${problem}: nothing was changed`);
   job.isStarted = true;
   try {
     for await (const outcome of applyPlan(plan, signal)) {
-      if (outcome.result === "done") job.done += 1;
+      const { step, result, revision } = outcome;
+      if (result === "done") job.written.set(step.key, step.action === "delete" ? 0 : revision);
       else job.leftOut.push(outcome);
     }
   } catch (error) {
     failure = error;
   }
-  const { target, revision, present } = plan;
-  const text = `Returned ${plural(job.done, "key")} to revision ${withTime(revision)}`;
-  const review = () => navigate(keysHash({ ...target, revision: present, view: "compare" }));
-  if (job.done > 0) notify(text, false, { title: "Review or revert", run: review });
+  report(plan, job, failure);
+}
+
+function report({ target, revision, present, steps }, { written, leftOut }, failure) {
+  const text = `Returned ${plural(written.size, "key")} to revision ${withTime(revision)}`;
+  const review = reviewRoute(target, present);
+  if (written.size > 0) {
+    chooseSelection(review, written);
+    notify(text, false, { title: "Review or revert", run: () => navigate(keysHash(review)) });
+  }
   change({ isTimeBarOpen: false });
-  // A comparison selects all keys of the target, so an undo of one change continues from its row.
-  const compares = failure !== null && plan.changedAt === undefined;
-  navigate(keysHash(compares ? { ...target, revision, view: "compare" } : target));
-  if (failure === null && job.leftOut.length === 0) return;
-  const left = `${plural(job.leftOut.length, "key")} left out`;
+  if (failure === null) navigate(keysHash(target));
+  else {
+    // The comparison also lists keys that were not in the plan, so it selects only the plan's.
+    const rest = { ...target, revision, view: "compare", select: state.route.select };
+    chooseSelection(rest, selectionOf(steps));
+    navigate(keysHash(rest));
+  }
+  if (failure === null && leftOut.length === 0) return;
+  const left = `${plural(leftOut.length, "key")} left out`;
+  const next = failure?.isUnconfirmed
+    ? " More may have been returned. Undo again to continue with those that are still selected."
+    : " Undo again to continue.";
   openDialog({
     title: failure === null ? `Undo finished, with ${left}` : "The undo has stopped",
-    text: `${text}.${failure === null ? "" : " Undo again to continue."}`,
-    body: html`<${Problem} error=${failure} /><${Keys} Item=${LeftOutStep} items=${job.leftOut} />`,
+    text: `${text}.${failure === null ? "" : next}`,
+    body: html`<${Problem} error=${failure} /><${Keys} Item=${LeftOutStep} items=${leftOut} />`,
     cancel: "Close",
   });
 }
@@ -131,7 +174,10 @@ function Keys({ Item, items }) {
 
 function Progress({ job }) {
   const [done, setDone] = useState(null);
-  useEffect(() => animate(() => job.isStarted && setDone(job.done + job.leftOut.length)), []);
+  useEffect(
+    () => animate(() => job.isStarted && setDone(job.written.size + job.leftOut.length)),
+    [],
+  );
   if (done === null) return null;
   return html`<p class="hint">
     ${count(done)} of ${plural(job.total, "key")}<progress max=${job.total} value=${done} />

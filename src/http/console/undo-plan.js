@@ -1,5 +1,6 @@
 /** Plans and writes an undo with the logic of `quorate undo`, which is served as undo.js. */
 import { request } from "./api.js";
+import { transact } from "./key-api.js";
 import { applySteps, bytesWrittenBy, keysAt, stepsBetween } from "./undo.js";
 import { quotaProblem } from "./undo-quotas.js";
 import { readHistory } from "./revision-times.js";
@@ -14,15 +15,17 @@ const KEPT_BYTES_MAX = 256 * 1024 * 1024;
 const QUICK_BYTES_MAX = 256 * 1024;
 
 /** Yields the keys of `{ key }` or `{ prefix }` at a revision, from the node's own state. */
-function keysOf(target, revision, signal) {
+function keysOf({ target, present }, revision, signal) {
+  // Behind a proxy, `present` may come from another node, which this one must catch up with.
+  const query = `&consistency=stale&min_revision=${present}`;
   const send = (method, path, body) => {
-    return request(`${path}&consistency=stale`, { method, body, signal });
+    return request(path + query, { method, body, signal });
   };
   return keysAt(send, { ...target, revision });
 }
 
-function stepsOf({ target, revision, present }, signal) {
-  return stepsBetween(keysOf(target, revision, signal), keysOf(target, present, signal));
+function stepsOf(plan, signal) {
+  return stepsBetween(keysOf(plan, plan.revision, signal), keysOf(plan, plan.present, signal));
 }
 
 async function changedKeys({ target, changedAt }, signal) {
@@ -59,19 +62,23 @@ async function* stepsWithValues(plan, signal) {
   for await (const step of stepsOf(plan, signal)) if (keys.has(step.key)) yield step;
 }
 
-/** Writes the plan's steps, and yields `{ step, result }` for each. Throws ApiError. */
+/**
+ * Writes the plan's steps, and yields `{ step, result, revision }` for each. `revision` is that of
+ * the write. Throws ApiError.
+ */
 export async function* applyPlan(plan, signal) {
   let revision;
-  const send = async (method, path, body) => {
+  const send = async (_method, path, body) => {
     // Checked between requests, so that every write that was sent is counted.
     signal.throwIfAborted();
     const query = bytesWrittenBy(body) > QUICK_BYTES_MAX ? "?timeout=60s" : "";
-    const response = await request(path + query, { method, body, isWrite: true });
+    const response = await transact(path + query, body);
     revision = response.revision;
     return response;
   };
   try {
-    yield* applySteps(send, () => (plan.hasValues ? plan.steps : stepsWithValues(plan, signal)));
+    const readSteps = () => (plan.hasValues ? plan.steps : stepsWithValues(plan, signal));
+    for await (const outcome of applySteps(send, readSteps)) yield { ...outcome, revision };
   } finally {
     refresh(revision);
   }

@@ -3,7 +3,7 @@ import { html } from "./html.js";
 import { keyLabel } from "./bytes.js";
 import { Comparison } from "./comparison.js";
 import { Status } from "./components.js";
-import { useKeyedState, useRead } from "./hooks.js";
+import { useCurrent, useKeyedState, useRead } from "./hooks.js";
 import { readKey } from "./key-api.js";
 import { withTime } from "./revision-times.js";
 import { state } from "./store.js";
@@ -50,10 +50,23 @@ function Badge({ step, result = step.reason }) {
 function Values({ name, revisions }) {
   const read = (signal) => Promise.all(revisions.map((each) => readKey(name, each, signal)));
   const { data, error } = useRead(read, [name, revisions], null);
+  const now = useCurrent((signal) => readKey(name, null, signal), name);
   if (data === undefined) return html`<${Status} data=${data} error=${error} />`;
   // The comparison shows the undo, so what it removes is on the left, in red.
   const [right, left] = data.map((item) => item?.value ?? null);
   if (left === right) return html`<p class="empty">Only its lease or TTL differs.</p>`;
-  return html`<${Comparison} left=${left} right=${right}
-    titles=${["Current", `Revision ${withTime(revisions[0])}`]} />`;
+  const [earlier, compared] = data;
+  const isKnown = now.data !== undefined && now.error === null;
+  const isCurrent = isKnown && now.data?.revision === compared?.revision;
+  const [older, newer] = revisions.map((each) => `Revision ${withTime(each)}`);
+  const losesLease = earlier !== null && compared?.lease && compared.lease !== earlier.lease;
+  return html`
+    ${
+      isKnown &&
+      !isCurrent &&
+      html`<p class="problem warning">This key has changed since, so the undo leaves it out.</p>`
+    }
+    ${losesLease && html`<p class="hint">The undo also replaces or removes the key's expiry.</p>`}
+    <${Comparison} left=${left} right=${right} titles=${[isCurrent ? "Current" : newer, older]} />
+  `;
 }

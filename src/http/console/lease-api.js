@@ -1,0 +1,154 @@
+/**
+ * Reads locks and leases. The API lists them only for a user who may read all their keys, so for
+ * other users they are found by a scan of the readable keys.
+ */
+import { namePath, request } from "./api.js";
+import { decodeName } from "./bytes.js";
+import { count, plural } from "./format.js";
+import { readableScopes, readKeys, scanScopes } from "./key-api.js";
+import { isTtlLease, lockNameOf, TTL_LEASE_ID_END } from "./lock-keys.js";
+import { apiPath } from "./routes.js";
+import { lockReasonOf } from "./undo.js";
+
+const PAGE = 10;
+const TIMEOUT = "2s";
+const KEYS_IN_ROW = 2;
+/** A scan stops after this many keys. */
+const SCANNED_MAX = 100_000;
+/** With more leases, a scan of the keys needs fewer requests than reading each lease. */
+const READ_LEASES_MAX = 50;
+/** A renewal can replace the lease of a lock between the list and the read of that lease. */
+const LIST_ATTEMPTS_MAX = 3;
+
+async function readPage(path, parameters, signal) {
+  const page = await request(apiPath(path, { ...parameters, timeout: TIMEOUT }), { signal });
+  return { ...page, next: page.cursor ?? null };
+}
+
+/** `items` are the lease's keys. Without `page`, they are not read. */
+export async function readLease(id, page, signal) {
+  const lease = await readPage(`/v1/leases/${id}`, page ? { keys: true, ...page } : {}, signal);
+  const items = lease.keys?.map(decodeName) ?? [];
+  return { ...lease, items, expiresAt: Date.now() + lease.deadline_ms };
+}
+
+/** As `readLease` for each ID. Leases that have ended are left out. */
+async function readExisting(ids, page, signal) {
+  const unlessEnded = (error) => (error.code === "LEASE_NOT_FOUND" ? [] : Promise.reject(error));
+  const found = await Promise.all(ids.map((id) => readLease(id, page, signal).catch(unlessEnded)));
+  return found.flat();
+}
+
+/** Returns the readable keys that `isWanted` accepts, and `notes` on those that were not read. */
+async function scanReadable({ items: scopes, rangeCount }, isWanted, signal) {
+  const notes =
+    rangeCount > 0 ? [`Your ${plural(rangeCount, "key range")} cannot be searched.`] : [];
+  const items = [];
+  let scanned = 0;
+  for await (const item of scanScopes({ scopes, revision: null }, signal)) {
+    if (scanned === SCANNED_MAX) {
+      notes.push(`Only the first ${count(SCANNED_MAX)} keys were searched.`);
+      break;
+    }
+    scanned += 1;
+    if (isWanted(item)) items.push(item);
+  }
+  return { items, notes, scanned };
+}
+
+/** A page of a list that is in memory. Its `start` is an index. */
+export function pageOf(all, start) {
+  const end = (start ?? 0) + PAGE;
+  return { items: all.slice(start ?? 0, end), next: end < all.length ? end : null };
+}
+
+/** Reads a page of leases, each with its first keys. */
+export async function readLeases({ start, scopes }, signal) {
+  const read = scopes.isAll ? readListedLeases : readOwnLeases;
+  for (let attempt = 1; ; attempt += 1) {
+    const page = await read({ start, scopes }, signal);
+    if (page.items.length === page.listed || attempt === LIST_ATTEMPTS_MAX) return page;
+  }
+}
+
+async function readListedLeases({ start }, signal) {
+  const page = await readPage("/v1/leases", { cursor: start, limit: PAGE }, signal);
+  const ids = page.items.map(({ id }) => id);
+  const items = await readExisting(ids, { limit: KEYS_IN_ROW }, signal);
+  return { items, next: page.next, listed: ids.length, notes: [] };
+}
+
+async function readOwnLeases({ start, scopes }, signal) {
+  const scan = await scanReadable(scopes, ({ lease }) => lease !== null, signal);
+  const byLease = Map.groupBy(scan.items, ({ lease }) => lease);
+  const { items: ids, next } = pageOf([...byLease.keys()], start);
+  const items = (await readExisting(ids, null, signal)).map((lease) => {
+    const keys = byLease.get(lease.id).map(({ key }) => key);
+    return { ...lease, items: keys.slice(0, KEYS_IN_ROW), next: keys[KEYS_IN_ROW] ?? null };
+  });
+  return { ...scan, items, next, listed: ids.length };
+}
+
+/** The keys of a lease that a user may read, who may not read all of them. */
+export async function readOwnKeysOf(id, signal) {
+  const isAttached = ({ lease }) => String(lease) === id;
+  const scan = await scanReadable(await readableScopes(signal), isAttached, signal);
+  return { items: scan.items.map(({ key }) => key), scanned: scan.scanned };
+}
+
+export function readLock(name, signal) {
+  return readPage(namePath("locks", name), {}, signal);
+}
+
+/** Reads a page of Quorate's own locks. */
+export async function readLocks({ start, scopes }, signal) {
+  if (scopes.isAll) return readPage("/v1/locks", { cursor: start, limit: PAGE }, signal);
+  const scan = await scanReadable(scopes, ({ key }) => lockNameOf(key) !== null, signal);
+  const names = new Set(scan.items.map(({ key }) => lockNameOf(key)));
+  const { items, next } = pageOf([...names], start);
+  // The user may be able to read only a part of a lock's queue.
+  const unlessDenied = (error) => (error.code === "PERMISSION_DENIED" ? [] : Promise.reject(error));
+  const locks = await Promise.all(items.map((name) => readLock(name, signal).catch(unlessDenied)));
+  return { ...scan, items: locks.flat(), next };
+}
+
+/** The IDs of leases that clients have granted. It stops at more than `READ_LEASES_MAX`. */
+async function readGrantedLeases(signal) {
+  const read = (cursor) => readPage("/v1/leases", { cursor, limit: READ_LEASES_MAX + 1 }, signal);
+  const pages = await Promise.all([read(null), read(TTL_LEASE_ID_END)]);
+  const ids = new Set(pages.flatMap(({ items }) => items.map(({ id }) => id)));
+  return [...ids].filter((id) => !isTtlLease(id));
+}
+
+/** etcd's clients name the key of a lock or an election after its lease. */
+function etcdReasonOf({ key, lease, value }) {
+  if (lease === null || lockNameOf(key) !== null) return null;
+  if (!key.endsWith(`/${BigInt(lease).toString(16)}`)) return null;
+  return lockReasonOf(key, lease, { hasValue: Boolean(value) });
+}
+
+/** Returns the keys that may belong to etcd's locks, as `scanReadable` does. */
+async function findEtcdLockKeys(scopes, signal) {
+  const isWanted = (item) => etcdReasonOf(item) !== null;
+  const ids = scopes.isAll ? await readGrantedLeases(signal) : null;
+  if (ids !== null && ids.length <= READ_LEASES_MAX) {
+    const leases = await readExisting(ids, {}, signal);
+    const all = leases.flatMap(({ id, items }) => items.map((key) => ({ key, lease: id })));
+    if (leases.every(({ next }) => next === null))
+      return { items: all.filter(isWanted), notes: [] };
+  }
+  return scanReadable(scopes, isWanted, signal);
+}
+
+/** Reads all locks and elections of etcd's clients. The oldest key below a name is its holder. */
+export async function readEtcdLocks(scopes, signal) {
+  const found = await findEtcdLockKeys(scopes, signal);
+  const names = found.items.map(({ key }) => key);
+  const keys = (await readKeys(names, null, signal)).filter((item) => item && etcdReasonOf(item));
+  const oldestFirst = keys.toSorted((a, b) => a.createRevision - b.createRevision);
+  const queues = Map.groupBy(oldestFirst, ({ key }) => key.slice(0, key.lastIndexOf("/")));
+  const items = [...queues].map(([name, [holder, ...waiters]]) => {
+    return { name, holder, waiting: waiters.length, isCertain: etcdReasonOf(holder) === "lock" };
+  });
+  return { ...found, items: items.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
+}
