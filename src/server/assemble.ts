@@ -27,7 +27,7 @@ import type { Runtime } from "../lib/clock.ts";
 import { nodeClock } from "../lib/clock.nodejs.ts";
 import { isClientUrl } from "../lib/url.nodejs.ts";
 import { Prng } from "../lib/random.ts";
-import type { CurrentConfiguration } from "../core/driver/node-deps.ts";
+import type { BeforeProposal, CurrentConfiguration } from "../core/driver/node-deps.ts";
 import { openOrRepair, type RepairResult, type RepairOptions } from "../core/driver/repair.ts";
 import type { SnapshotEvent } from "../core/driver/snapshots.ts";
 import { collectGarbage } from "./process/garbage-collection.ts";
@@ -86,8 +86,6 @@ export async function openNode(
   const leaders = new LeaderWatch(config.name, guard);
   const store = new KvStore(undefined, guard);
   const raftEvents: RaftEvents = new EventEmitter();
-  const raiseToBaseFormat = baseFormatRaiser(store, newClusterIds(self));
-  const logWallClock = wallClockLogger((now) => Date.now() - (nodeClock.now() - now));
   const { opened, identity, damage } = await open({
     identity: self.identity,
     newIncarnation,
@@ -108,10 +106,7 @@ export async function openNode(
     runtime: runtimeOf(context),
     transport,
     machine: store,
-    beforeProposal(raft, now) {
-      raiseToBaseFormat(raft, now);
-      logWallClock(raft, now);
-    },
+    beforeProposal: precedingCommands({ self, store }),
     onConfiguration: (now) => raftEvents.emit("configuration", now),
     onChange: (now, before) => raftEvents.emit("status", now, before),
     ...observersOf(context),
@@ -150,6 +145,19 @@ function createService(
     clusterIds: newClusterIds(self),
     wallClock: Date.now,
   });
+}
+
+/** Returns the function that logs what must precede a proposal: the format, and the wall clock. */
+function precedingCommands({
+  self,
+  store,
+}: Pick<NodeComponents, "self" | "store">): BeforeProposal {
+  const raiseToBaseFormat = baseFormatRaiser(store, newClusterIds(self));
+  const logWallClock = wallClockLogger((now) => Date.now() - (nodeClock.now() - now));
+  return (raft, now) => {
+    raiseToBaseFormat(raft, now);
+    logWallClock(raft, now);
+  };
 }
 
 function walOptions(config: Config, store: KvStore, limits: () => LogLimits): WalOptions {

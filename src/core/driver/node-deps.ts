@@ -27,9 +27,11 @@ export interface NodeDeps<Result> {
   /** Called with the duration of each batch of entries that was applied. */
   readonly onApplied?: ((ms: number) => void) | undefined;
   readonly onSlowLeader?: ((event: SlowLeaderEvent) => void) | undefined;
-  /** Called before each proposal. It may propose an entry that must precede it. */
-  readonly beforeProposal?: ((raft: RaftView<"propose">, now: Millis) => void) | undefined;
+  readonly beforeProposal?: BeforeProposal | undefined;
 }
+
+/** Called before each proposal. It may propose an entry that must precede it. */
+export type BeforeProposal = (raft: RaftView<"propose">, now: Millis) => void;
 
 /** The newest configuration in this node's log, which may not be committed yet. */
 export interface CurrentConfiguration {

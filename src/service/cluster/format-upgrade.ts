@@ -2,14 +2,13 @@
  * Raises the cluster's command format to the newest that all members can read. This is the last
  * step of a rolling upgrade: after it, an older release can no longer apply the log.
  */
+import type { BeforeProposal } from "../../core/driver/node-deps.ts";
 import type { RaftNode } from "../../core/driver/node.ts";
 import { encodeCommand } from "../../core/kv/commands/command.ts";
 import { BASE_FORMAT, type ClusterIds, FORMAT, formatOf } from "../../core/kv/format.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import { membersOf } from "../../core/raft/membership.ts";
 import type { NodeId } from "../../core/raft/types.ts";
-import type { RaftView } from "../../core/raft/view.ts";
-import type { Millis } from "../../lib/clock.ts";
 import type { MemberCapacity } from "./quota-manager.ts";
 
 export interface FormatUpgradeDeps {
@@ -27,7 +26,7 @@ export interface FormatUpgradeDeps {
 export function baseFormatRaiser(
   store: Pick<KvStore, "format" | "commands">,
   clusterIds?: ClusterIds,
-): (raft: RaftView<"propose">, now: Millis) => void {
+): BeforeProposal {
   let raisedInTerm = -1;
   return (raft, now) => {
     const { role, term, log } = raft.core;

@@ -1,10 +1,10 @@
 /** Logs the leader's wall clock, from which the store derives the times of revisions. */
 import { encodeCommand } from "../../core/kv/commands/command.ts";
 import { CLOCK_SKEW_MS } from "../../core/kv/mvcc/wall-clocks.ts";
+import type { BeforeProposal } from "../../core/driver/node-deps.ts";
 import type { RaftNode } from "../../core/driver/node.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import type { Millis } from "../../lib/clock.ts";
-import type { RaftView } from "../../core/raft/view.ts";
 
 /**
  * How far the logged clock may drift from the wall clock before it is logged again. This bounds the
@@ -21,9 +21,7 @@ export function timeCommand(unixMs: number): Uint8Array {
  * first proposal of a term, and again after a pause of the process or a step of the clock.
  * `wallClockAt` converts a time of the monotonic clock.
  */
-export function wallClockLogger(
-  wallClockAt: (now: Millis) => number,
-): (raft: RaftView<"propose">, now: Millis) => void {
+export function wallClockLogger(wallClockAt: (now: Millis) => number): BeforeProposal {
   let logged = { term: -1, offset: 0 };
   return (raft, now) => {
     const { core } = raft;
