@@ -161,6 +161,26 @@ describe.skipIf(browserPath === null)("the console", () => {
     expect([(await read("lost/old")).version, (await read("lost/new")).version]).toEqual([2, 1]);
   });
 
+  test("saves what was typed after a save that it could not confirm", async () => {
+    await put("lost/twice", "old");
+    const ui = await edit("lost/twice", "first");
+    let canRead = false;
+    await ui.page.route("**/v1/batch/get*", (route) =>
+      canRead ? route.continue() : route.abort(),
+    );
+    await ui.loseResponse(TXN);
+    await ui.click("Save");
+    await ui.shows("may or may not", ".problem");
+    await ui.type("second");
+    const slow = await ui.delayResponse(TXN);
+    await ui.click("Save");
+    await slow.arrived;
+    canRead = true;
+    slow.release();
+    await ui.shows("second", ".view");
+    expect(await read("lost/twice")).toMatchObject({ value: "second", version: 3 });
+  });
+
   test("drops an error when its cause has gone", async () => {
     await put("errors/used", "old");
     const ui = await open("#/keys?prefix=errors/");

@@ -102,6 +102,9 @@ describe.skipIf(browserPath === null)("the console", () => {
     const ui = await openAsRoot(`${cluster.members[0].url}/ui#/keys?key=secret/pw`);
     await ui.click("Undo from here", ".changes li:has-text('updated')");
     await ui.shows("hunter1", "dialog");
+    onTestFinished(async () => {
+      await api("PUT", "/v1/kv/secret/pw", { value: "hunter2" });
+    });
     const slow = await ui.delayResponse("**/v1/txn");
     await ui.click("Undo", "dialog");
     await slow.arrived;
@@ -114,7 +117,6 @@ describe.skipIf(browserPath === null)("the console", () => {
     slow.release();
     await ui.shows("8080", ".view");
     expect(await ui.page.locator("body").innerText()).not.toMatch(/hunter|secret|Returned/);
-    await api("PUT", "/v1/kv/secret/pw", { value: "hunter2" });
   });
 
   test("signs in once after a double click, and ignores a token that is out of sight", async () => {
@@ -167,6 +169,14 @@ describe.skipIf(browserPath === null)("the console", () => {
     await api("PUT", "/v1/auth", { enabled: false });
     await other.shows("8080", ".view");
     await ui.lacks("ann", ".session .user");
+
+    await other.page.getByRole("switch").click();
+    await other.click("Edit");
+    await other.type("anonymous draft");
+    await api("PUT", "/v1/auth", { enabled: true });
+    await other.shows("sign in as root", ".sign-in");
+    await signIn(other, "root");
+    await other.shows("anonymous draft", ".cm-content");
   });
 
   test("recovers each view from a failed node, an ended session and fewer rights", async () => {

@@ -68,7 +68,7 @@ function askToEnable(seen) {
 
 async function enableAndSignIn(password) {
   await write("PUT", "/v1/auth", { body: { enabled: true, password } });
-  await signIn(ROOT, password, { isSamePerson: true });
+  await signIn(ROOT, password);
 }
 
 function askToDisable() {

@@ -1,4 +1,5 @@
 /** Whose console this is. No state or response passes from one user to the next. */
+import { isModified } from "./draft.js";
 import { change, sessionState, state, userState } from "./store.js";
 
 const STORAGE_KEY = "quorate-session";
@@ -51,9 +52,11 @@ function restart(given, patch) {
 }
 
 /** `given` is `{ id, token }`, or null for a client certificate. */
-export function beginSession(user, given, { isSamePerson = user === owner } = {}) {
+export function beginSession(user, given) {
+  // An anonymous user has full access, so only root may continue their work.
+  const keepsWork = user === (owner === null ? "root" : owner);
   owner = user;
-  restart(given, { user, ...(!isSamePerson && userState()) });
+  restart(given, { user, ...(!keepsWork && userState()) });
 }
 
 /** Leaves the sign-in page, because authentication was disabled. */
@@ -77,10 +80,12 @@ export function leaveSession() {
 /** Ends the session after a node has refused its credentials. Its user keeps their work. */
 export function endRefusedSession() {
   if (state.needsUser || session.expectsRefusals) return;
+  const who = owner === null ? "root" : "the same user";
   const reasons = [
     credentials !== null && "Your session has ended: its token has expired or was revoked.",
     credentials === null && state.overview !== null && "Authentication was enabled.",
     session.writes > 0 && "A change was in progress, so check whether it is complete.",
+    isModified(state.draft) && `To keep your unsaved changes, sign in as ${who}.`,
   ];
   restart(null, { needsUser: true, signInReason: reasons.filter(Boolean).join(" ") || null });
 }

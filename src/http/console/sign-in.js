@@ -1,7 +1,6 @@
 /** Signing in and out. */
 import { html, useState } from "./html.js";
 import { basic, namePath, request, sendDetached } from "./api.js";
-import { isModified } from "./draft.js";
 import { useAction } from "./hooks.js";
 import { Problem } from "./problem.js";
 import { beginSession, expectingRefusals, leaveSession, sessionCredentials } from "./session.js";
@@ -11,18 +10,15 @@ const SESSION_SECONDS = 12 * 3_600;
 /** Signing out waits at most this long for the token to be revoked. */
 const SIGN_OUT_MS = 500;
 
-/**
- * Exchanges the password for a session token, so that the password is not stored. `options` are
- * those of `beginSession`.
- */
-export async function signIn(name, password, options) {
+/** Exchanges the password for a session token, so that the password is not stored. */
+export async function signIn(name, password) {
   if (name.includes(":")) throw new Error("A user with a colon in the name needs a token.");
   const { id, user, token } = await request("/v1/tokens", {
     method: "POST",
     authorization: basic(name, password),
     body: { purpose: "console session", ttl: SESSION_SECONDS },
   });
-  beginSession(user, { id, token }, options);
+  beginSession(user, { id, token });
 }
 
 async function signInWithToken(token) {
@@ -58,6 +54,7 @@ async function revoke({ id, token }) {
 }
 
 export function SignIn() {
+  const { signInReason } = state;
   const [edits, setEdits] = useState(0);
   const { run, isBusy, error } = useAction([edits]);
   const submit = (event) => {
@@ -71,13 +68,7 @@ export function SignIn() {
       <h1>Sign in</h1>
       <p class="hint">This cluster requires authentication. You stay signed in until you close this
         ${" "}tab, for at most 12 hours.</p>
-      ${
-        state.signInReason &&
-        html`<p class="problem warning" role="status">
-          ${state.signInReason}
-          ${isModified(state.draft) && " Only the same user gets the unsaved changes back."}
-        </p>`
-      }
+      ${signInReason && html`<p class="problem warning" role="status">${signInReason}</p>`}
       <label for="name">User name</label>
       <input id="name" name="name" autocomplete="username" autofocus />
       <label for="password">Password</label>
