@@ -249,8 +249,8 @@ export class KvService {
       if (leaders.leader !== leaders.self) return;
       // The log of a new cluster has only the entry that begins its first term.
       if (node.status().lastIndex <= 1) this.#quota.begin(this.consistencyCheck.capacity);
-      // An empty proposal is enough to run `baseFormatRaiser`.
-      if (store.format < BASE_FORMAT) node.submit([], () => {});
+      // An empty proposal is enough to run `baseFormatRaiser` and `wallClockLogger`.
+      if (store.format < BASE_FORMAT || store.times.oldest === null) node.submit([], () => {});
     };
     lead();
     jobs.onStop(leaders.listen(lead));

@@ -1,4 +1,4 @@
-/** The format version of a cluster that is restored from a backup in the newest format. */
+/** The format version of a cluster that is restored from a backup in an old format. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -11,10 +11,10 @@ import { call } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
 
-test("a restored cluster upgrades from data format 2 even while a member is down", async () => {
+test("a restored cluster upgrades from data format 1 even while a member is down", async () => {
   await using cluster = await Cluster.start({ stopped: true });
   const file = join(cluster.folder, "backup");
-  const lab = await Lab.start(["old"]);
+  const lab = await Lab.start(["old"], { keepsOldFormat: true });
   const { service } = await lab.leader();
   await service.write({ type: "quota", bytes: 2 ** 30, isDiskLow: false }, within());
   writeFileSync(file, await collectBackup(await service.backups.begin(linearizable())));
@@ -25,7 +25,7 @@ test("a restored cluster upgrades from data format 2 even while a member is down
     const { name, dataDir, peerUrl } = member;
     await restore(file, { name, dataDir, peerUrl, initialCluster });
     const { snapshotName } = await contentsOf(dataDir);
-    expect((await readBackup(join(dataDir, snapshotName))).store.format).toBe(2);
+    expect((await readBackup(join(dataDir, snapshotName))).store.format).toBe(1);
     member.start();
   }
   // An import needs format 3.

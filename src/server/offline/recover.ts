@@ -32,6 +32,7 @@ import { adviceFor } from "../bootstrap/diagnosis/advice.ts";
 import { decide } from "../bootstrap/diagnosis/decision.ts";
 import { type DirectoryReport, lastOf, readDirectory } from "../bootstrap/diagnosis/report.ts";
 import { replaceLog } from "./replace-log.ts";
+import { timeCommand } from "../../service/cluster/wall-clock.ts";
 import { revisionBumpEntry } from "./restore.ts";
 
 /** The result of a recovery. */
@@ -106,8 +107,12 @@ export async function recover(
       await writeOrigin(disk, { ...origin, revision: lastSkippedRevision(revision) });
     };
     const first = recoveryEntry(saved, identity);
+    // The bump gets the present time, so that no read at the time of a lost write succeeds.
+    const data = timeCommand(Date.now());
+    const clock = makeEntry({ ...first, index: asIndex(at + 1), kind: "command", data });
     // Clients may have seen later revisions than this node has.
-    const added = [first, revisionBumpEntry({ ...first, index: asIndex(at + 1) }, revision)];
+    const bump = revisionBumpEntry({ ...first, index: asIndex(at + 2) }, revision);
+    const added = [first, clock, bump];
     const hardState = { term: first.term, vote: null };
     const log = { hardState, base: saved.base, entries: [...saved.entries, ...added] };
     if (intact === null) await replaceLog(disk, { ...report, path, files, log, prepare });

@@ -5,6 +5,7 @@ import { relativesOf, type Timeline } from "../../backup/layout/timelines.ts";
 import { flagOf, identitiesOf } from "../../backup/reading/decryption.ts";
 import { IDENTITY_FILE, readIdentity } from "../../core/driver/identity.ts";
 import { FIXED_RULES } from "../../core/kv/rules.ts";
+import { encodeSnapshot } from "../../core/kv/snapshot/writer.ts";
 import { KvStore } from "../../core/kv/store.ts";
 import { type Entry, type EntryFields, makeEntry } from "../../core/raft/entry.ts";
 import { asIndex, asTerm, type NodeId, type SnapshotMeta } from "../../core/raft/types.ts";
@@ -160,7 +161,7 @@ export async function writeRestored(
     await writeInitialState(disk, config.dataDir, {
       identity,
       position: meta,
-      chunks: store.freeze().chunks(),
+      chunks: chunksOf(store, keepRevisions),
       log,
       onProgress: (bytes) => onProgress?.("written", bytes),
     });
@@ -169,6 +170,17 @@ export async function writeRestored(
   const isReplayed = content.earlyEnd !== undefined;
   const totals = { revision, compactRevision, keys, index: meta.index, isReplayed };
   return { file, cluster: identity.cluster, ...totals, ...(time !== undefined && { time }) };
+}
+
+/**
+ * A bump ends the history, so the times go too. Otherwise a read at the time of a lost write would
+ * return the restored state.
+ */
+function chunksOf(store: BackupContent["store"], keepRevisions: boolean): Iterator<Uint8Array> {
+  const frozen = store.freeze();
+  // An etcd snapshot has neither a view nor times.
+  if (keepRevisions || !("view" in frozen)) return frozen.chunks();
+  return encodeSnapshot(frozen.view, { ...frozen.fields, times: null });
 }
 
 /** An earlier restore of the same data may have raised the revision above that of the clock. */

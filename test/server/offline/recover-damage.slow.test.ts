@@ -78,7 +78,7 @@ test.each([
     const original = edit(segmentName(2), change);
     expect(await lossOf()).toMatchObject(loss);
     const { saved, notes } = await contentsOf(dataDir);
-    expect(saved.entries.slice(0, -2)).toEqual(entries.slice(0, loss.kept + 1));
+    expect(saved.entries.slice(0, -3)).toEqual(entries.slice(0, loss.kept + 1));
     expect(notes).toEqual([]);
     expect(readFileSync(join(dataDir, `${segmentName(2)}.damaged`))).toEqual(original);
   },

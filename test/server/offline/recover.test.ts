@@ -46,10 +46,11 @@ test("recover keeps the state and the log, and makes the node the only voter", a
   expect(identity.incarnation).not.toBe(before.identity.incarnation);
   expect(saved.snapshot).toEqual(before.saved.snapshot);
   expect(saved.hardState).toEqual({ term: term + 1, vote: null });
-  const [entry, bump, ...more] = saved.entries.slice(before.saved.entries.length);
+  const [entry, clock, bump, ...more] = saved.entries.slice(before.saved.entries.length);
   expect(more).toEqual([]);
   // The bump is needed because clients may have seen revisions that this node never received.
-  expect(bump).toMatchObject({ index: index + 2, term: term + 1, kind: "command" });
+  expect(bump).toMatchObject({ index: index + 3, term: term + 1, kind: "command" });
+  expect(decodeCommand(clock.data).type).toBe("time");
   expect(decodeCommand(bump?.data ?? new Uint8Array()).type).toBe("bump");
   expect(entry).toMatchObject({ index: index + 1, term: term + 1, kind: "config" });
   // Cluster time must not go backward, because leases depend on it.
@@ -68,7 +69,7 @@ test("recover keeps the state and the log, and makes the node the only voter", a
 test("recover can run again after an interruption", async () => {
   const first = await recovered();
   const second = await recovered();
-  expect(second.lastIndex).toBe(first.lastIndex + 2);
+  expect(second.lastIndex).toBe(first.lastIndex + 3);
   // Each run creates a new cluster id, so nodes that joined after the first run are refused.
   expect(second.cluster).not.toBe(first.cluster);
   const { saved } = await contentsOf(dataDir);
@@ -76,8 +77,10 @@ test("recover can run again after an interruption", async () => {
     first.lastIndex,
     first.lastIndex + 1,
     first.lastIndex + 2,
+    first.lastIndex + 3,
     second.lastIndex + 1,
     second.lastIndex + 2,
+    second.lastIndex + 3,
   ]);
 });
 
@@ -113,7 +116,7 @@ test.each([
   expect(saved.hardState.term).toBeLessThan(2 ** 52 + 9);
   expect(saved.entries.at(-1)?.time).toBeLessThan(2 ** 52 + 9);
   expect(saved.entries.slice(0, before.entries.length)).toEqual(before.entries);
-  expect(saved.entries.map((entry) => entry.data).slice(-4, -2)).toEqual(
+  expect(saved.entries.map((entry) => entry.data).slice(-5, -3)).toEqual(
     entries.map(({ data }) => data),
   );
   await recovered();
@@ -190,8 +193,8 @@ test("--before-entry truncates the log, and rejects an index outside the log", a
   expect(await contentsOf(dataDir)).toEqual(before);
   expect(await from(index + 1)).toMatchObject({ lastIndex: index });
   const { entries } = (await contentsOf(dataDir)).saved;
-  expect(entries.slice(0, -2)).toEqual(before.saved.entries.slice(0, -2));
-  expect(entries.at(-2)).toMatchObject({ index: index + 1, kind: "config" });
+  expect(entries.slice(0, -3)).toEqual(before.saved.entries.slice(0, -2));
+  expect(entries.at(-3)).toMatchObject({ index: index + 1, kind: "config" });
 });
 
 test("recover raises a revision that an earlier version had set to a timestamp", async () => {

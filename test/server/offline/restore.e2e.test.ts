@@ -84,24 +84,21 @@ test("a restored member has the whole state, and belongs to a new cluster", asyn
   expect(found.clusterTime).toBe(store.clusterTime);
 });
 
-test.each([false, true])(
-  "a restore keeps exact times and ended TTLs (keepRevisions: %s)",
-  async (keepRevisions) => {
-    const { file, store } = await backupIn(temporaryFolder(), [
-      { type: "time", unixMs: 1_800_000_000_250 },
-      del("b"),
-    ]);
-    const config = configOf("n1");
-    await restore(file, config, { keepRevisions });
-    const { snapshotName } = await contentsOf(config.dataDir);
-    const found = (await readBackup(join(config.dataDir, snapshotName))).store;
-    expect(store.times.timeOf(store.revision)).toBeGreaterThanOrEqual(1_800_000_000_250);
-    expect(found.times.timeOf(store.revision)).toBe(store.times.timeOf(store.revision));
-    const [ended, original] = [found, store].map((each) => [...each.freeze().fields.endedTtls]);
-    expect(original).toHaveLength(1);
-    expect(ended).toEqual(original);
-  },
-);
+test("a restore with the old revisions keeps exact times and ended TTLs", async () => {
+  const { file, store } = await backupIn(temporaryFolder(), [
+    { type: "time", unixMs: 1_800_000_000_250 },
+    del("b"),
+  ]);
+  const config = configOf("n1");
+  await restore(file, config, { keepRevisions: true });
+  const { snapshotName } = await contentsOf(config.dataDir);
+  const found = (await readBackup(join(config.dataDir, snapshotName))).store;
+  expect(store.times.timeOf(store.revision)).toBeGreaterThanOrEqual(1_800_000_000_250);
+  expect(found.times.timeOf(store.revision)).toBe(store.times.timeOf(store.revision));
+  const [ended, original] = [found, store].map((each) => [...each.freeze().fields.endedTtls]);
+  expect(original).toHaveLength(1);
+  expect(ended).toEqual(original);
+});
 
 test.each([
   [false, ""],
