@@ -15,7 +15,9 @@ import { throttled } from "./process/throttle.ts";
 /** What the operator can do about a refusal. */
 const ADVICE: Partial<Readonly<Record<RefusalCode, string>>> = {
   // Both nodes log this, because neither can tell which cluster is the newer one.
-  CLUSTER_MISMATCH: "one side was recreated without the other, or restored from another backup",
+  CLUSTER_MISMATCH:
+    "one side was recreated without the other, or restored from another backup or by another " +
+    "release",
   NAME_IN_USE: "stop the other process; if it has exited, this node will be admitted soon",
   // Without drawn ids, this is also the refusal of a cluster that was founded separately.
   WRONG_INCARNATION:

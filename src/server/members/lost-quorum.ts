@@ -43,13 +43,15 @@ export function watchQuorum(parts: NodeComponents, gate: Gate, options: Context)
 
 /** Warns if no leader contacts a node that has just started. */
 export function warnIfNoLeader(
-  { self, leaders, service }: NodeComponents,
+  { self, leaders, service, transport }: NodeComponents,
   gate: Gate,
   { log, jobs, config }: WatchMembersOptions,
 ): void {
   const from = nodeClock.now();
   const job = jobs.every("the wait for a leader", CHECK_INTERVAL_MS, () => {
     if (leaders.leader !== null || gate.isRetired) return job.cancel();
+    // The refusal of an older peer has been logged, and a recovery would split its cluster.
+    if (transport.hasOlderPeer) return;
     if (nodeClock.now() - from < service.timeouts.silenceMs) return;
     log.warn(
       `no leader has reached this node: can the others reach ${self.peerUrl}? It listens on ` +

@@ -13,7 +13,7 @@ export function clusterMismatchMessage(
   const what =
     `nodes of another cluster (${foreign}) treat this node as their member ${id}, but its data ` +
     `belongs to cluster ${own}: one side was restored, recovered or created again without the ` +
-    "other, or from a different backup";
+    "other, from a different backup, or by a different release";
   // A single-node cluster has a leader even if it was created by mistake.
   if (leader !== null && configuration.voters.length > 1) {
     return `${what}. This node is part of a quorum: keep its data, and see the log of the caller`;

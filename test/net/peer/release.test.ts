@@ -40,12 +40,26 @@ test("a probe of a peer that is down has no result", async () => {
   expect(onRefused).not.toHaveBeenCalled();
 });
 
-test("a server without streams, such as 0.1.0, counts as an older release", async () => {
+async function connectToServerWithoutRoutes() {
   const { url } = await lab.raw((socket) => {
-    socket.once("data", () => socket.end("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n"));
+    socket.on("data", () => socket.write("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n"));
   });
-  const { transport, onRefused } = lab.transport();
-  transport.setPeers(new Map([[n2, url]]));
+  const connected = lab.transport();
+  connected.transport.setPeers(new Map([[n2, url]]));
+  return connected;
+}
+
+test("a node without data says once why a peer lacks its first call", async () => {
+  const { transport, onRefused } = await connectToServerWithoutRoutes();
+  for (let count = 0; count < 3; count++) {
+    const call = transport.calls.origin(n2, "c1", LONG_TIMEOUT_MS);
+    await expect(call).rejects.toMatchObject({ sent: false, refusal: null });
+  }
+  expect(onRefused.mock.calls).toEqual([[n2, "PROTOCOL_MISMATCH", expect.stringMatching(ADVICE)]]);
+});
+
+test("a server without streams, such as 0.1.0, counts as an older release", async () => {
+  const { transport, onRefused } = await connectToServerWithoutRoutes();
   expect(await transport.probeRelease(n2)).toBe("older");
   expect(onRefused.mock.calls).toEqual([[n2, "PROTOCOL_MISMATCH", expect.stringMatching(ADVICE)]]);
 });
@@ -59,6 +73,7 @@ test("an older release gets no message and no write until it is upgraded", async
   });
   const forward = () => transport.calls.forward(n2, [Uint8Array.of(7)], LONG_TIMEOUT_MS);
   await expect(forward()).rejects.toMatchObject({ sent: false });
+  expect(transport.hasOlderPeer).toBe(true);
   expect([server.received, server.forwarded]).toEqual([[], []]);
   expect(onRefused.mock.calls).toEqual([[n2, "PROTOCOL_MISMATCH", expect.stringMatching(ADVICE)]]);
 
@@ -68,6 +83,7 @@ test("an older release gets no message and no write until it is upgraded", async
     return server.received.length > 0;
   });
   expect(await forward()).toMatchObject({ type: "taken" });
+  expect(transport.hasOlderPeer).toBe(false);
 });
 
 test("an accepted stream has all the headers that 0.12.0 reads", async () => {

@@ -213,6 +213,11 @@ export class HttpTransport {
     return this.#peers.get(peer)?.link.format ?? null;
   }
 
+  /** Whether a peer was last seen with a release that cannot share the cluster. */
+  get hasOlderPeer(): boolean {
+    return [...this.#peers.values()].some(({ link }) => link.release === "older");
+  }
+
   /** Asks the peer's current process for its release. Resolves to null if that fails. */
   async probeRelease(id: NodeId): Promise<PeerRelease | null> {
     return (await this.#peers.get(id)?.link.probeRelease()) ?? null;

@@ -29,7 +29,12 @@ import {
   STREAMED_CALL_BYTES_MAX,
   WANTS_PROGRESS,
 } from "../wire/protocol.ts";
-import { OLDER_RELEASE_TEXT, type PeerRelease, releaseOfResponse } from "../wire/release.ts";
+import {
+  OLDER_RELEASE_TEXT,
+  type PeerRelease,
+  releaseOfResponse,
+  UNKNOWN_ROUTE_TEXT,
+} from "../wire/release.ts";
 
 /** A request to a peer has failed. */
 export class PeerCallError extends Error {
@@ -117,7 +122,6 @@ export class PeerLink {
   readonly #options: PeerLinkOptions;
   readonly #connections = new Set<Dispatcher>();
   #stream: PeerStream | null = null;
-  /** The release that has responded to the latest request for a stream. */
   #release: PeerRelease | null = null;
   /** The identity that this node had when the stream was opened. */
   #streamIdentity: Pick<Identity, "incarnation" | "since"> | null = null;
@@ -140,6 +144,11 @@ export class PeerLink {
   /** The newest format that the peer can read, from its last response; null before any response. */
   get format(): number | null {
     return this.#format;
+  }
+
+  /** The release that has responded to the latest request for a stream; null before any. */
+  get release(): PeerRelease | null {
+    return this.#release;
   }
 
   /**
@@ -205,7 +214,7 @@ export class PeerLink {
 
   /** Asks the peer to accept a stream. Rejects with PeerCallError, also for an older release. */
   async upgrade(connection: Dispatcher, timeoutMs: number): Promise<UpgradeReply> {
-    const { socket, headers } = await this.#send(STREAM_PATH, (identity) => {
+    const { socket, headers, status } = await this.#send(STREAM_PATH, (identity) => {
       const request = { path: STREAM_PATH, protocol: STREAM_PROTOCOL, timeoutMs };
       return upgrade(connection, { ...request, headers: identity });
     });
@@ -213,8 +222,8 @@ export class PeerLink {
     this.#release = releaseOfResponse(headers);
     if (socket !== null && this.#release !== "older") return { socket, headers };
     socket?.destroy();
-    if (before !== "older")
-      this.#reportRefusal({ code: "PROTOCOL_MISMATCH", text: OLDER_RELEASE_TEXT });
+    const text = status === 404 ? UNKNOWN_ROUTE_TEXT : OLDER_RELEASE_TEXT;
+    if (before !== "older") this.#reportRefusal({ code: "PROTOCOL_MISMATCH", text });
     throw new OlderReleaseError(this.peer);
   }
 
@@ -305,6 +314,9 @@ export class PeerLink {
     }
     const refusal = refusalIn(reply);
     if (refusal === null) {
+      // A node without data asks for no stream, so only this tells its operator why it waits.
+      if (reply.status === 404 && this.#release !== "older")
+        this.#reportRefusal({ code: "PROTOCOL_MISMATCH", text: UNKNOWN_ROUTE_TEXT });
       const sent = reply.status < 400 || reply.status >= 500;
       throw new PeerCallError(this.peer, `responded with ${reply.status}`, { sent });
     }

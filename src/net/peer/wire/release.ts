@@ -35,12 +35,18 @@ export const RELEASE_HEADER_LINES: string = [
 /** The remedy for a cluster in which an older release meets this one. */
 const UPGRADE_ADVICE =
   `upgrade all nodes to ${PREVIOUS_VERSION} first, ` +
-  `or stop all nodes and start them with ${about.version}`;
+  `or stop all nodes and start them with ${about.version}. ` +
+  'See "Upgrade from an older release" in docs/UPGRADING.md';
 
 /** Completes a sentence about a peer of an older release. */
 export const OLDER_RELEASE_TEXT: string =
   `does not run Quorate ${PREVIOUS_VERSION} or later, so it cannot share a cluster with this ` +
   `node: ${UPGRADE_ADVICE}`;
+
+/** Completes a sentence about a server that lacks a route, which may be no peer port at all. */
+export const UNKNOWN_ROUTE_TEXT: string =
+  `is not a peer port of Quorate ${PREVIOUS_VERSION} or later. Check the URL. If it leads to an ` +
+  `older release, ${UPGRADE_ADVICE}`;
 
 /** Completes a sentence about this node, for the log of a peer of an older release. */
 export const NEWER_RELEASE_TEXT: string =
