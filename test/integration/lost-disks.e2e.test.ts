@@ -1,6 +1,7 @@
 /** A node that has lost its disk never passes off an empty or older state as its cluster's. */
 import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { recover } from "../../src/server/offline/recover.ts";
 import { readRestorable, restore } from "../../src/server/offline/restore.ts";
@@ -203,6 +204,8 @@ test("founders that list a running lone node by mistake do not stop it", async (
   await put(n1, "key", "precious");
   for (const member of [n2, n3]) member.start();
   await n1.process.waitForLog(/^nodes of another cluster/);
+  // The founders also ask n1 to confirm each other's identity, several times a second.
+  await sleep(2_000);
   expect(await get(n1, "key")).toBe("precious");
 });
 

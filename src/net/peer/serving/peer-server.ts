@@ -257,11 +257,12 @@ function admit(
   return openTo === "newcomers" && !isFinal(refusal, sender) ? sender : refusal;
 }
 
-/** Before its first start, a founder only says hello. A running founder sends Raft messages too. */
+/** Before its first start, a founder only checks identities. Later it sends Raft messages too. */
 function mayBeFirstStart(request: FastifyRequest): boolean {
   const sender = admitAnybody(request);
   if ("code" in sender) return true;
-  return request.routeOptions.url === PEER_CALLS.hello.path && sender.epoch === 0;
+  const { hello, vouch } = PEER_CALLS;
+  return [hello.path, vouch.path].includes(request.routeOptions.url ?? "") && sender.epoch === 0;
 }
 
 /**
