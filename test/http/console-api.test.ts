@@ -104,6 +104,8 @@ test("`create_only` creates a user with its roles, or changes nothing", async ()
   expect(await create("users/ann", { roles: ["app"] })).toMatchObject({ roles: ["app"] });
   expect((await create("users/ann", { roles: [] })).code).toBe("USER_EXISTS");
   expect((await create("roles/app", {})).code).toBe("ROLE_EXISTS");
+  // The built-in role has full access, whatever permissions are stored for it.
+  expect((await create("roles/root", { permissions })).code).toBe("ROLE_EXISTS");
   expect(JSON.parse((await site.send("/v1/users/ann")).text).roles).toEqual(["app"]);
   expect(JSON.parse((await site.send("/v1/roles/app")).text)).toMatchObject({ permissions });
 });

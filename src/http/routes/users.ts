@@ -306,6 +306,8 @@ async function createUser(users: UserAdmin, wanted: NewUser, call: Call): Promis
 
 /** Rejects with ROLE_EXISTS if the name is in use. */
 async function createRole(users: UserAdmin, role: Role, call: Call): Promise<Role> {
+  // The built-in role has full access, whatever permissions are stored for it.
+  if (role.name === ROOT) throw new ServiceError("ROLE_EXISTS", "the role root is built in");
   await users.change({ type: "addRole", role: role.name }, call);
   return users.putRole(role, call).catch(failAfterCreation);
 }
