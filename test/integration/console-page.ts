@@ -73,6 +73,13 @@ export class ConsolePage {
     await this.page.locator(selector, { hasText: text }).first().waitFor({ state: "detached" });
   }
 
+  /** Waits for this many polls, and returns the matching requests that were sent meanwhile. */
+  async requestsDuring(polls: number, url: RegExp): Promise<string[]> {
+    const start = this.requests.length;
+    for (let seen = 0; seen < polls; seen += 1) await this.page.waitForRequest("**/v1/overview");
+    return this.requests.slice(start).filter((each) => url.test(each));
+  }
+
   /** Lets the next request to a matching URL reach the node, and drops its response. */
   async loseResponse(url: string | RegExp): Promise<void> {
     const lose = async (route: Route) => {

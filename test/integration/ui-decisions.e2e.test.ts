@@ -249,6 +249,28 @@ describe.skipIf(browserPath === null)("the console", () => {
     await ui.shows("Read prefix again/");
   });
 
+  test("does not take another client's user or role for its own unconfirmed one", async () => {
+    const ui = await open("#/users");
+    const createAfterOtherClient = async (path: string, body: object) => {
+      await ui.page.route(`**${path}?*`, (route) => route.abort(), { times: 1 });
+      await ui.click("Create");
+      await ui.shows("may or may not", "dialog");
+      const theirs = await api("PUT", path, body);
+      await ui.click("Create");
+      await ui.shows("The last attempt may have created it", "dialog");
+      expect(await api("GET", path)).toEqual(theirs);
+      await ui.confirm("Cancel");
+    };
+    await ui.click("New user");
+    await ui.fill("Name", "carl");
+    await ui.page.locator("dialog").getByLabel("root").check();
+    await createAfterOtherClient("/v1/users/carl", { password: "his own" });
+    await ui.click("New role");
+    await ui.fill("Name", "guests");
+    await ui.page.getByLabel("Operator").check();
+    await createAfterOtherClient("/v1/roles/guests", {});
+  });
+
   test("refuses or questions names and permissions that are probably mistakes", async () => {
     const ui = await open("#/users");
     const submit = async (warning: string) => {

@@ -37,6 +37,35 @@ describe.skipIf(browserPath === null)("the console", () => {
     await ui.shows("No locks are held");
   });
 
+  test("reads only the leases that it shows, if a scan needs fewer requests", async () => {
+    const leases = await Promise.all(
+      Array.from({ length: 30 }, () => api("POST", "/v1/leases", { ttl: 600 })),
+    );
+    onTestFinished(async () => {
+      await Promise.all(leases.map(({ id }) => api("DELETE", `/v1/leases/${String(id)}`)));
+    });
+    const ui = await open("#/leases");
+    await ui.shows("No locks are held");
+    const paths = ui.requests.flatMap((url) => /\/v1\/leases\/\d+/.exec(url) ?? []);
+    expect(new Set(paths).size).toBeLessThanOrEqual(10);
+  });
+
+  test("finds etcd's locks through their leases, if a scan needs more requests", async () => {
+    const lease = await takeEtcdLock("/jobs/hourly");
+    onTestFinished(async () => {
+      await api("DELETE", `/v1/leases/${String(lease)}`);
+    });
+    const ui = await open("#/cluster");
+    await ui.page.route("**/v1/overview", async (route) => {
+      const json = await (await route.fetch()).json();
+      await route.fulfill({ json: { ...json, store: { ...json.store, keys: 1_000_000 } } });
+    });
+    await ui.shows("1,000,000");
+    await ui.go("#/leases");
+    await ui.shows("/jobs/hourly", `${LOCKS} tr`);
+    expect(ui.requests.filter((url) => /\/v1\/kv.*limit=1000/.test(url))).toEqual([]);
+  });
+
   test("returns to the previous page when a page has become empty", async () => {
     const names = Array.from({ length: 11 }, (_, at) => `job-${10 + at}`);
     const locks = await Promise.all(

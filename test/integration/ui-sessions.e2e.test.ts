@@ -4,7 +4,7 @@ import { browserPath } from "../support/browser.ts";
 import { basic, call } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
 import { isProxyMissing, startProxy } from "../support/example-proxy.ts";
-import { until } from "../support/until.ts";
+import { eventually, until } from "../support/until.ts";
 import type { ConsolePage } from "./console-page.ts";
 import { capture, sharedBrowser } from "./console-site.ts";
 
@@ -154,6 +154,46 @@ describe.skipIf(browserPath === null)("the console", () => {
     await ui.lacks("8080", ".listing");
   });
 
+  test("does not repeat a refused read, as each refusal is a line in the audit log", async () => {
+    const ui = await open(`${cluster.members[0].url}/ui#/keys`);
+    await signIn(ui, "ann");
+    await ui.shows("You can read only some keys");
+    await eventually(async () => expect(await ui.requestsDuring(4, /\/v1\/kv/)).toEqual([]));
+  });
+
+  test("waits between attempts while the API refuses it, but no sign-in is required", async () => {
+    const ui = await open(`${cluster.members[0].url}/ui`);
+    await ui.shows("Sign in", "h1");
+    // A proxy can pick a node that has not yet learned that authentication is enabled.
+    const json = { required: false, origins: [] };
+    await ui.page.route("**/ui/sign-in", (route) => route.fulfill({ json }));
+    await ui.requestsDuring(1, /./);
+    expect((await ui.requestsDuring(2, /sign-in/)).length).toBeGreaterThan(2);
+  });
+
+  test("fails over to a node of release 0.12.0, which lacks a route and a parameter", async () => {
+    const [first] = await followers();
+    const ui = await open(`${first.url}/ui#/users`);
+    await ui.page.waitForResponse("**/ui/sign-in");
+    const refuse = (pattern: RegExp, status: number, json: object) =>
+      ui.page.route(
+        ({ origin, href }) => origin !== first.url && pattern.test(href),
+        (route) => route.fulfill({ status, json }),
+      );
+    await refuse(/sign-in/, 404, { code: "ROUTE_NOT_FOUND", error: "there is no such route" });
+    const error = 'unknown parameter "create_only"';
+    await refuse(/create_only/, 400, { code: "INVALID_PARAM", error });
+    await kill(first);
+    await ui.page.locator(`.foot a:not([href^='${first.url}'])`).waitFor();
+    await ui.lacks(/./, ".banner");
+    await signIn(ui, "root");
+    await ui.page.getByRole("switch").click();
+    await ui.click("New role");
+    await ui.fill("Name", "team");
+    await ui.click("Create");
+    await ui.shows("runs an older release", "dialog");
+  });
+
   test("fails over on the sign-in page, and leaves it without authentication", async () => {
     const [first, second] = await followers();
     const ui = await open(`${first.url}/ui#/keys?key=app/port`);
@@ -201,27 +241,26 @@ describe.skipIf(browserPath === null)("the console", () => {
       await ui.fill("Token", given);
       await ui.click("Sign in");
     };
-    const tabs: ConsolePage[] = [];
-    for (const [hash, ofRoot] of views) {
-      const ui = await open(`${first.url}/ui#/${hash}`);
+    const tabs = await Promise.all(views.map(([hash]) => open(`${first.url}/ui#/${hash}`)));
+    const inEachTab = (check) => Promise.all(tabs.map((ui, at) => check(ui, views[at])));
+    await inEachTab(async (ui, [, ofRoot]) => {
       await signInWith(ui, token);
       await ui.shows(ofRoot, "main");
-      tabs.push(ui);
-    }
+    });
     await kill(first);
-    for (const [at, ui] of tabs.entries()) {
+    await inEachTab(async (ui, [, ofRoot]) => {
       await ui.shows(new RegExp(`Connected to (?!${first.name})`), ".foot");
       await ui.lacks(/./, ".problem");
-      await ui.shows(views[at][1], "main");
-    }
+      await ui.shows(ofRoot, "main");
+    });
     await endSessions();
-    const ofAnn = await newToken("ann");
-    for (const [at, ui] of tabs.entries()) {
-      await signInWith(ui, ofAnn);
-      await ui.shows(views[at][2], "main");
+    const annsToken = await newToken("ann");
+    await inEachTab(async (ui, [, , ofAnn]) => {
+      await signInWith(ui, annsToken);
+      await ui.shows(ofAnn, "main");
       expect(await ui.page.locator("body").innerText()).not.toMatch(/hunter|secret-job/);
-      if (views[at][2] !== DENIED) await ui.lacks(/./, ".problem");
-    }
+      if (ofAnn !== DENIED) await ui.lacks(/./, ".problem");
+    });
   });
 
   test.skipIf(isProxyMissing("nginx"))(

@@ -59,6 +59,10 @@ export async function readUnchanged(change, { signal, isRetry }) {
   const hasNew = isDestructive && dependentsOf(accounts, change).some((id) => !known.includes(id));
   if (isSame && !hasNew) return current;
   refresh();
+  if (isNew && isRetry) {
+    const advice = "The last attempt may have created it. Close this dialog, and look at it.";
+    throw new Error(`The ${noun} ${nameLabel(name)} exists. ${advice}`);
+  }
   if (isNew) throw new Error(`This name is already in use by another ${noun}.`);
   const grown = noun === "user" ? "has got a new token" : "has got a new user";
   const what = isSame ? grown : current === null ? "was deleted" : "was changed";
@@ -70,7 +74,11 @@ export async function readUnchanged(change, { signal, isRetry }) {
 export async function saveAccount(change, attempt) {
   const { noun, name, body } = change;
   const query = (await readUnchanged(change, attempt)) === null ? "?create_only" : "";
-  await write("PUT", namePath(`${noun}s`, name) + query, { body });
+  await write("PUT", namePath(`${noun}s`, name) + query, { body }).catch((error) => {
+    // Release 0.12.0 lacks the parameter.
+    if (!error.message.includes('unknown parameter "create_only"')) throw error;
+    throw new Error(`This node runs an older release. Create the ${noun} on an upgraded node.`);
+  });
   notify(`Saved ${noun} ${nameLabel(name)}`);
 }
 

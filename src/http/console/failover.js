@@ -18,8 +18,13 @@ export function originOf({ client_url: url }) {
 }
 
 function readAt(origin, timeoutMs) {
-  const path = state.needsUser ? "/ui/sign-in" : "/v1/overview";
-  return request(path, { origin, signal: AbortSignal.timeout(timeoutMs) });
+  const options = { origin, signal: AbortSignal.timeout(timeoutMs) };
+  if (!state.needsUser) return request("/v1/overview", options);
+  return request("/ui/sign-in", options).catch((error) => {
+    // Release 0.12.0 lacks the route, but accepts a sign-in.
+    if (error.code !== "ROUTE_NOT_FOUND") throw error;
+    return { required: true, origins: others };
+  });
 }
 
 /** Returns the node's overview, or the response of `/ui/sign-in` while a sign-in is needed. */

@@ -7,9 +7,9 @@ import { Facts } from "./components.js";
 import { leaderOf, state } from "./store.js";
 
 /** Returns `{ tone, short, title, text }`. */
-export function healthOf({ overview, problem, heardAt }) {
+export function healthOf({ overview, problem, heardAt, origin }) {
   if (problem !== null) {
-    const node = overview?.answered_by ?? location.host;
+    const node = overview?.answered_by ?? new URL(origin).host;
     const offline = { tone: "red", short: "Disconnected" };
     if (problem.code !== "NO_RESPONSE") {
       return { ...offline, title: `${node} is unavailable`, text: toSentence(problem.message) };

@@ -21,7 +21,8 @@ export function periodically(periodMs = PERIOD_MS) {
 /**
  * Calls `read(signal)`, and returns `{ data, error }`. When `subject` changes, the data is
  * undefined until it has been read. When `trigger` changes, the old data is kept during the reload.
- * Reads never overlap, and one that has failed is repeated every few seconds.
+ * Reads never overlap. One that has failed is repeated every few seconds, except for a missing
+ * permission, because a change of permissions refreshes all views.
  */
 export function useRead(read, subject, trigger) {
   const id = JSON.stringify(subject);
@@ -56,7 +57,7 @@ export function useRead(read, subject, trigger) {
   useLayoutEffect(() => void job.current(), [id, trigger]);
   const shown = result.id === id ? result : LOADING;
   useLayoutEffect(() => {
-    if (shown.error !== null) void job.current();
+    if (shown.error !== null && shown.error.code !== "PERMISSION_DENIED") void job.current();
   }, [Math.floor(state.heardAt / PERIOD_MS)]);
   return shown;
 }

@@ -7,7 +7,7 @@ import { keyAfterFolder, decodeField, decodeName } from "./bytes.js";
 import { apiPath } from "./routes.js";
 import { state } from "./store.js";
 
-const SCAN_PAGE = 1_000;
+export const SCAN_PAGE = 1_000;
 const BATCH_KEYS = 200;
 
 /** `revision` is null for the current state. */

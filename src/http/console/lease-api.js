@@ -5,9 +5,10 @@
 import { namePath, request } from "./api.js";
 import { decodeName } from "./bytes.js";
 import { count, plural } from "./format.js";
-import { readableScopes, readKeys, scanScopes } from "./key-api.js";
+import { readableScopes, readKeys, SCAN_PAGE, scanScopes } from "./key-api.js";
 import { isTtlLease, lockNameOf, TTL_LEASE_ID_END } from "./lock-keys.js";
 import { apiPath } from "./routes.js";
+import { state } from "./store.js";
 import { lockReasonOf } from "./undo.js";
 
 const PAGE = 10;
@@ -15,7 +16,7 @@ const TIMEOUT = "2s";
 const KEYS_IN_ROW = 2;
 /** A scan stops after this many keys. */
 const SCANNED_MAX = 100_000;
-/** With more leases, a scan of the keys needs fewer requests than reading each lease. */
+/** With more leases, etcd's locks are found by a scan of the keys, however many there are. */
 const READ_LEASES_MAX = 50;
 /** A renewal can replace the lease of a lock between the list and the read of that lease. */
 const LIST_ATTEMPTS_MAX = 3;
@@ -131,11 +132,13 @@ function etcdReasonOf({ key, lease, value }) {
 async function findEtcdLockKeys(scopes, signal) {
   const isWanted = (item) => etcdReasonOf(item) !== null;
   const ids = scopes.isAll ? await readGrantedLeases(signal) : null;
-  if (ids !== null && ids.length <= READ_LEASES_MAX) {
+  const scanRequests = (state.overview?.store.keys ?? Infinity) / SCAN_PAGE;
+  if (ids !== null && ids.length <= Math.min(READ_LEASES_MAX, scanRequests)) {
     const leases = await readExisting(ids, {}, signal);
     const all = leases.flatMap(({ id, items }) => items.map((key) => ({ key, lease: id })));
-    if (leases.every(({ next }) => next === null))
-      return { items: all.filter(isWanted), notes: [] };
+    // The read of a lease counts as a page of a scan, because each is a request.
+    const found = { items: all.filter(isWanted), notes: [], scanned: ids.length * SCAN_PAGE };
+    if (leases.every(({ next }) => next === null)) return found;
   }
   return scanReadable(scopes, isWanted, signal);
 }

@@ -16,6 +16,8 @@ const NEW_LEADER_MS = 5_000;
 let timer = null;
 let isPolling = false;
 let revisionAt = 0;
+/** Whether the previous poll of this session has already found that no sign-in is required. */
+let wasOpen = false;
 
 async function poll() {
   if (isPolling || document.hidden) return;
@@ -42,8 +44,14 @@ async function pollOnce() {
     }
   }
   if (!state.needsUser) applyOverview(response);
-  else if (response.required) change({ problem: null, availableAt: Date.now() });
-  else beginAnonymousSession();
+  else applySignIn(response);
+}
+
+/** Two polls must agree. Behind a proxy, two nodes could otherwise cause a loop without a pause. */
+function applySignIn({ required }) {
+  if (!required && wasOpen) return beginAnonymousSession();
+  wasOpen = !required;
+  change({ problem: null, availableAt: Date.now() });
 }
 
 export function startPolling() {
@@ -51,12 +59,15 @@ export function startPolling() {
   // The poll of the earlier session never ends: see `withinSession`.
   onSessionChange(() => {
     isPolling = false;
+    wasOpen = false;
     void poll();
   });
   return poll();
 }
 
 function applyOverview(overview) {
+  // Release 0.12.0 lacks the field, and a proxy can alternate between releases.
+  overview.auth_revision ??= state.overview?.auth_revision;
   const leader = leaderOf(overview);
   const isFirst = state.overview === null;
   const isRecent = (overview.cluster.leader_for_ms ?? Infinity) < NEW_LEADER_MS;

@@ -99,9 +99,8 @@ function editRole(role, seen) {
       const error = roleError(name, edited(rows));
       if (error !== null) throw new Error(error);
       const body = { permissions: rows.map(permissionOf), operator };
-      // A new role gets its permissions in a second step, which may have failed.
       const isWanted = (found) =>
-        found !== null && grantsNoMore(found, body) && (role === null || grantsNoMore(body, found));
+        found !== null && grantsNoMore(found, body) && grantsNoMore(body, found);
       const change = { noun: "role", name, seen, body, isNew: role === null, isWanted };
       return saveAccount(change, attempt);
     },

@@ -70,10 +70,11 @@ function editUser(user, seen) {
     warn: ({ name }) => (user ? [] : [...nameWarnings(name), ...colonWarnings(name)]),
     run({ name = user.name, password, roles }, attempt) {
       const body = { roles, ...(password !== "" && { password }) };
-      // A new user gets its roles in a second step, which may have failed.
+      // A new user may be another client's, because its password cannot be compared.
       const isWanted = (found) =>
-        found?.roles.every((role) => roles.includes(role)) &&
-        (user === null || found.roles.length === roles.length);
+        user !== null &&
+        found?.roles.length === roles.length &&
+        found.roles.every((role) => roles.includes(role));
       const about = { isNew: user === null, isDestructive: password !== "", isWanted };
       return saveAccount({ noun: "user", name, seen, body, ...about }, attempt);
     },
