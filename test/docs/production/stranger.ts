@@ -30,7 +30,7 @@ const HTTP_REQUESTS: readonly Request[] = [
 ];
 const GATEWAY_REQUESTS: readonly Request[] = [["POST", "/v3/kv/range", { key: btoa(KEY) }]];
 const PEER_REQUESTS = (["messages", "forward", "snapshot", "join"] as const).map(
-  (name): Request => ["POST", PEER_CALLS[name].path],
+  (name): Request => [name === "messages" ? "GET" : "POST", PEER_CALLS[name].path],
 );
 
 /** Tries to read and write keys on both ports of a node. */
