@@ -47,6 +47,14 @@ import {
 } from "./status.ts";
 import type { TlsOptions } from "./tls-options.ts";
 import { runTxn, type Txn, type TxnResult } from "./txn.ts";
+import {
+  type Change,
+  jsonCodec,
+  TEXT_CODEC,
+  updateKey,
+  type UpdateOptions,
+  type UpdateResult,
+} from "./update.ts";
 import { Quotas, type Top, topOf, type Usage, usageOf, type UsageOptions } from "./usage.ts";
 import { Users } from "./users.ts";
 import type { Entry, Value } from "./values.ts";
@@ -151,6 +159,27 @@ export class QuorateClient {
   /** Writes a value as JSON. */
   async putJson(key: string, value: unknown, options: PutOptions = {}): Promise<PutResult> {
     return putJson(this.#caller, { key, value }, options);
+  }
+
+  /**
+   * Reads a key, and writes the result of `change` unless the key has changed meanwhile. After a
+   * conflict, it calls `change` again with the new value, until the timeout.
+   */
+  async update(
+    key: string,
+    change: Change<string>,
+    options: UpdateOptions = {},
+  ): Promise<UpdateResult<string>> {
+    return updateKey(this.#caller, { key, change, codec: TEXT_CODEC }, options);
+  }
+
+  /** Like `update`, for a JSON value. Rejects with NOT_JSON if the current value is invalid. */
+  async updateJson<T = unknown>(
+    key: string,
+    change: Change<T>,
+    options: UpdateOptions = {},
+  ): Promise<UpdateResult<T>> {
+    return updateKey(this.#caller, { key, change, codec: jsonCodec<T>() }, options);
   }
 
   /** Deletes a key, if it exists. */

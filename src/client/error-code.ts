@@ -8,6 +8,7 @@ type ClientErrorCode =
   | "NO_ANSWER" // The request timed out, or its connection broke.
   | "BAD_ANSWER" // The response is not from a Quorate node.
   | "NOT_JSON" // The value is not valid JSON.
+  | "INEXACT_VALUE" // An update would damage the value by converting it.
   | "VALUES_OMITTED" // The write was applied, but the values that it read are gone.
   | "LOCK_LOST" // The lock was not renewed in time.
   | "LEASE_LOST" // The lease was not renewed in time.

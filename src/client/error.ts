@@ -43,6 +43,12 @@ export class QuorateError extends Error {
   }
 }
 
+/** Returns the same error with another message. */
+export function withMessage(error: QuorateError, message: string): QuorateError {
+  const { code, outcome, retryable, status, details } = error;
+  return new QuorateError(message, { code, outcome, retryable, status, details, cause: error });
+}
+
 const TRANSIENT_STATUSES = new Set([408, 429, 500, 502, 503, 504]);
 
 /** Whether a retry, later or on another node, may succeed. */

@@ -41,6 +41,7 @@ export type {
   Txn,
   TxnResult,
 } from "./txn.ts";
+export type { Change, UpdateOptions, UpdateResult } from "./update.ts";
 export type {
   Child,
   NamedPrefix,

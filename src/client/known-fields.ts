@@ -99,6 +99,7 @@ export const OPTIONS = {
     advice: { ...HTTP_CONDITIONS, ...TXN_CONDITIONS, ...HTTP_TTL },
     ownObject: LOCK,
   }),
+  update: new Fields(["ttlMs", "lease", ...CALL], { advice: HTTP_TTL, ownObject: LOCK }),
   delete: new Fields(CALL, {
     conditions: WRITE_CONDITIONS,
     advice: { ...HTTP_CONDITIONS, ...TXN_CONDITIONS, previous: "a delete in txn" },

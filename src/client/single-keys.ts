@@ -11,7 +11,7 @@ import {
 } from "./arguments.ts";
 import { inLane, type InternalCallOptions } from "./call.ts";
 import type { Caller, CallOptions } from "./caller.ts";
-import { QuorateError } from "./error.ts";
+import { QuorateError, withMessage } from "./error.ts";
 import { OPTIONS } from "./known-fields.ts";
 import { lacksPrevious, type PutJson, valuesOmittedError } from "./omitted-values.ts";
 import {
@@ -103,6 +103,12 @@ export interface IncrementResult {
   readonly revision: number;
 }
 
+const CONFLICTS: ReadonlySet<string> = new Set([
+  "KEY_NOT_FOUND",
+  "PRECONDITION_FAILED",
+  "VERSION_MISMATCH",
+]);
+
 const validateConsistency = oneOf("linearizable", "lease", "stale");
 
 /** Validates the values of the options, and returns the query parameters that all reads have. */
@@ -143,9 +149,16 @@ export async function getKey(
 
 export async function getJson(caller: Caller, key: string, options: ReadOptions): Promise<unknown> {
   const entry = await getKey(caller, key, options);
-  if (entry === null) return null;
+  return entry === null ? null : parseJson(entry);
+}
+
+/** Throws NOT_JSON. */
+export function parseJson(
+  { key, value }: Entry,
+  reviver?: (name: string, value: unknown, context?: { readonly source?: string }) => unknown,
+): unknown {
   try {
-    return JSON.parse(entry.value) as unknown;
+    return JSON.parse(value, reviver) as unknown;
   } catch (cause) {
     const facts = { code: "NOT_JSON", outcome: "not_applied", retryable: false, cause } as const;
     throw new QuorateError(`the value of "${key}" is not JSON`, facts);
@@ -153,14 +166,18 @@ export async function getJson(caller: Caller, key: string, options: ReadOptions)
 }
 
 /** Throws TypeError if the value cannot be serialized as JSON. */
+export function stringifyJson(value: unknown): string {
+  const text = JSON.stringify(value) as string | undefined;
+  if (text === undefined) throw new TypeError(`a value of type ${typeof value} is not valid JSON`);
+  return text;
+}
+
 export async function putJson(
   caller: Caller,
   { key, value }: { readonly key: string; readonly value: unknown },
   options: PutOptions,
 ): Promise<PutResult> {
-  const text = JSON.stringify(value) as string | undefined;
-  if (text === undefined) throw new TypeError(`a value of type ${typeof value} is not valid JSON`);
-  return putKey(caller, { key, value: text }, options);
+  return putKey(caller, { key, value: stringifyJson(value) }, options);
 }
 
 export async function putKey(
@@ -179,7 +196,7 @@ export async function putKey(
     headers: { ...headers, "content-type": "application/octet-stream" },
     body: valueToBytes(value),
   } as const;
-  const body = await caller.call<PutJson>(call, options);
+  const body = await caller.call<PutJson>(call, options).catch(nameConflict(key));
   if (prev === true && lacksPrevious(body)) throw valuesOmittedError(body);
   const metadata = metadataFromJson(body);
   return {
@@ -199,8 +216,22 @@ export async function deleteKey(
   const { version, headers } = conditionsOf(options);
   const path = `${keyPath("kv", key)}${buildQueryString({ version })}`;
   const call = { kind: "write", method: "DELETE", path, headers } as const;
-  const { deleted, revision } = await caller.call<DeleteResult>(call, options);
-  return { deleted, revision };
+  const result = await caller.call<DeleteResult>(call, options).catch(nameConflict(key));
+  return { deleted: result.deleted, revision: result.revision };
+}
+
+/** Whether a write was definitely refused because its key is not in the required state. */
+export function isConflict(error: unknown): error is QuorateError {
+  if (!(error instanceof QuorateError)) return false;
+  return CONFLICTS.has(error.code) && error.outcome === "not_applied";
+}
+
+/** Returns a handler that adds the key to the message of a conflict, and throws the error again. */
+function nameConflict(key: string): (error: unknown) => never {
+  return (error) => {
+    if (!isConflict(error)) throw error;
+    throw withMessage(error, `${error.message} (key ${JSON.stringify(key)})`);
+  };
 }
 
 export async function deletePrefix(

@@ -85,6 +85,10 @@ export const CALLS: readonly (readonly [string, ...unknown[]])[] = [
     ["client.put", "k", "v", options({ ...conditions, ...life, previous: true })] as const,
     ["client.putJson", "k", new Fixed({}), options({ ...conditions, ...life })] as const,
   ]),
+  ...[{ ttlMs: 500 }, { lease: 7 }].flatMap((life) => [
+    ["client.update", "k", () => "v", options(life)] as const,
+    ["client.updateJson", "k", () => 1, options(life)] as const,
+  ]),
   ["client.delete", "k", options(conditions)],
   ["client.deletePrefix", "a/", options()],
   ["client.deleteAll", options()],

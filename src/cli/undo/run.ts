@@ -1,6 +1,6 @@
 /** The stages of `quorate undo`: compare, confirm, write and report. */
 import { byteStringToText, textToByteString } from "../../lib/buffer.nodejs.ts";
-import { isTransient, QuorateError } from "../../client/error.ts";
+import { isTransient, QuorateError, withMessage } from "../../client/error.ts";
 import {
   applySteps,
   distinctTargets,
@@ -185,9 +185,7 @@ async function write(job: Undo, readSteps: () => Steps, signal: AbortSignal): Pr
 function withSlowLinkAdvice(error: unknown): unknown {
   if (!(error instanceof QuorateError)) return error;
   if (!isTransient(error) || error.code === "UNREACHABLE") return error;
-  const { message, code, outcome, retryable, status, details } = error;
-  const facts = { code, outcome, retryable, status, details, cause: error };
-  return new QuorateError(`${message}; ${SLOW_LINK_ADVICE}`, facts);
+  return withMessage(error, `${error.message}; ${SLOW_LINK_ADVICE}`);
 }
 
 function revertCommand({ selection, before }: Undo): string {

@@ -1,0 +1,106 @@
+/** Updates a key without losing other writes: read, change, and write if unchanged. */
+import { isUtf8 } from "node:buffer";
+import {
+  optional,
+  validateOptions,
+  validateString,
+  validateTimeout,
+  wrongType,
+} from "./arguments.ts";
+import { latestStartOf } from "./attempts.ts";
+import type { Caller, CallOptions } from "./caller.ts";
+import { now } from "./clock.ts";
+import { QuorateError } from "./error.ts";
+import { OPTIONS } from "./known-fields.ts";
+import { backoffMs, pauseWhileOpen } from "./retries.ts";
+import {
+  expiryFieldsOf,
+  getKey,
+  isConflict,
+  type LifeOptions,
+  parseJson,
+  putKey,
+  type PutResult,
+  stringifyJson,
+} from "./single-keys.ts";
+import type { Entry } from "./values.ts";
+
+/** Returns the new value of a key. `current` is null if the key does not exist. */
+export type Change<T> = (current: T | null) => T | PromiseLike<T>;
+
+/** Without `ttlMs` and `lease`, the key keeps its TTL or lease. */
+export interface UpdateOptions extends CallOptions, Pick<LifeOptions, "ttlMs" | "lease"> {}
+
+export interface UpdateResult<T> extends Omit<PutResult, "previous"> {
+  /** The value that was written. */
+  readonly value: T;
+}
+
+/** Converts between the stored text and the values of `change`. */
+export interface Codec<T> {
+  readonly decode: (entry: Entry) => T;
+  readonly encode: (value: T) => string;
+}
+
+/** The longest backoff as a fraction of the timeout, so that a short one allows many attempts. */
+const BACKOFF_SHARE = 1 / 10;
+
+export const TEXT_CODEC: Codec<string> = {
+  decode: ({ value }) => value,
+  encode: (value) => validateString("the result of change", value),
+};
+
+export function jsonCodec<T>(): Codec<T> {
+  return { decode: (entry) => parseExactJson(entry) as T, encode: stringifyJson };
+}
+
+export async function updateKey<T>(
+  caller: Caller,
+  { key, change, codec }: { key: string; change: Change<T>; codec: Codec<T> },
+  options: UpdateOptions,
+): Promise<UpdateResult<T>> {
+  if (typeof change !== "function") throw wrongType("change", "a function", change);
+  const { signal, ttlMs, lease } = validateOptions(options, OPTIONS.update);
+  const timeoutMs = optional(validateTimeout, "timeoutMs", options.timeoutMs) ?? caller.timeoutMs;
+  // Refuses an invalid expiry before `change` runs.
+  expiryFieldsOf({ ttlMs, lease });
+  let endsAt = now() + timeoutMs;
+  const call = (): CallOptions => {
+    return { signal, timeoutMs: Math.max(1, Math.min(timeoutMs, endsAt - now())) };
+  };
+  for (let attempt = 1; ; attempt++) {
+    const entry = await getKey(caller, key, call());
+    if (entry !== null && !isUtf8(entry.bytes)) throw inexactError(key, "is not UTF-8");
+    const readAt = now();
+    const value = await change(entry === null ? null : codec.decode(entry));
+    // Otherwise a slow `change` would leave the put too little time to learn its outcome.
+    endsAt += now() - readAt;
+    const keepTtl = entry !== null && ttlMs === undefined && lease === undefined;
+    const put = { ...call(), ifRevision: entry?.modRevision ?? 0, ttlMs, lease, keepTtl };
+    try {
+      return { ...(await putKey(caller, { key, value: codec.encode(value) }, put)), value };
+    } catch (error) {
+      const delayMs = backoffMs(attempt, timeoutMs * BACKOFF_SHARE);
+      const hasTime = now() + delayMs < latestStartOf({ endsAt, timeoutMs });
+      if (!isConflict(error) || !hasTime) throw error;
+      await pauseWhileOpen(delayMs, caller.closed, signal);
+    }
+  }
+}
+
+/** Refuses an integer that JavaScript would round, as `change` may not even look at its field. */
+function parseExactJson(entry: Entry): unknown {
+  let isRounded = false;
+  const parsed = parseJson(entry, (_name, value, { source = "" } = {}) => {
+    isRounded ||= /^-?\d{16,}$/.test(source) && String(value) !== source;
+    return value;
+  });
+  if (isRounded) throw inexactError(entry.key, "has an integer that JavaScript would round");
+  return parsed;
+}
+
+function inexactError(key: string, problem: string): QuorateError {
+  const facts = { code: "INEXACT_VALUE", outcome: "not_applied", retryable: false } as const;
+  const text = `the value of ${JSON.stringify(key)} ${problem}`;
+  return new QuorateError(`${text}: use get, and put with ifRevision`, facts);
+}
