@@ -33,6 +33,7 @@ import { addTxnCommand } from "./commands/txn.ts";
 import { addUndoCommand } from "./undo/command.ts";
 import { addUserCommands } from "./commands/user.ts";
 import { normalizeVariables, refuseMisspelledVariables, variableWarnings } from "./variables.ts";
+import { addWaitCommand } from "./commands/wait.ts";
 import { addWatchCommand } from "./commands/watch.ts";
 import { formatChoices } from "./choices.ts";
 import { AmbiguousArgumentError, OperatorError } from "../lib/operator-error.ts";
@@ -57,6 +58,7 @@ const COMMANDS = [
   addFolderCommands,
   addListCommand,
   addWatchCommand,
+  addWaitCommand,
   addTxnCommand,
   addLockCommand,
   addLeaseCommands,

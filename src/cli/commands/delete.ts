@@ -1,5 +1,7 @@
 /** `quorate del`: deletes one key, all keys with a prefix, or all keys. */
 import { type Command, Option } from "commander";
+import type { WriteConditions } from "../../client/index.ts";
+import { conditionsIn, ifRevisionOption, ifVersionOption } from "../conditions.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { isConfirmed } from "../input.ts";
 import { onlyOnce, readName } from "../argument-parsers.ts";
@@ -8,7 +10,7 @@ import { type CommonOptions, type Session, withExamples, withSession } from "../
 import { undoCommand } from "../undo/command-line.ts";
 import { pluralize } from "../units.ts";
 
-interface DeleteFlags extends CommonOptions {
+interface DeleteFlags extends CommonOptions, WriteConditions {
   readonly prefix?: string;
   readonly all?: boolean;
   readonly yes?: boolean;
@@ -26,10 +28,13 @@ export function addDeleteCommand(program: Command): void {
         .conflicts("all"),
     )
     .option("--all", "delete all keys, after confirmation")
+    .addOption(ifVersionOption().conflicts(["prefix", "all"]))
+    .addOption(ifRevisionOption().conflicts(["prefix", "all"]))
     .option("--yes", "skip the confirmation");
   withExamples(
     command,
     "quorate del greeting",
+    "quorate del greeting --if-version 3",
     "quorate del --prefix session/",
     "quorate del --all --yes",
   ).action(async (key: string | undefined, flags: DeleteFlags) => {
@@ -39,7 +44,7 @@ export function addDeleteCommand(program: Command): void {
     }
     await withSession(flags, "write", async (session) => {
       prepareQuickExit();
-      if (key !== undefined) return deleteKey(session, key);
+      if (key !== undefined) return deleteKey(session, key, flags);
       const { prefix } = flags;
       if (prefix === undefined && flags.yes !== true) await confirm(session);
       return deleteMany(session, prefix, command);
@@ -47,8 +52,12 @@ export function addDeleteCommand(program: Command): void {
   });
 }
 
-async function deleteKey({ client, output }: Session, key: string): Promise<void> {
-  const { deleted: count, revision } = await client.delete(key);
+async function deleteKey(
+  { client, output }: Session,
+  key: string,
+  flags: DeleteFlags,
+): Promise<void> {
+  const { deleted: count, revision } = await client.delete(key, conditionsIn(flags));
   const deleted = count > 0;
   const message = deleted ? `${key} is deleted: revision ${revision}` : `there was no key ${key}`;
   output.print(message, { key, deleted, revision }, [count]);

@@ -14,6 +14,7 @@ import {
   withSession,
 } from "../session.ts";
 import { atOption } from "../at-option.ts";
+import { conditionsIn, ifRevisionOption, ifVersionOption } from "../conditions.ts";
 import { prepareQuickExit } from "../quick-exit.ts";
 import { formatLocalTime } from "../times.ts";
 import { oneLine } from "../../lib/text.ts";
@@ -80,16 +81,8 @@ function addPut(program: Command): void {
       ).conflicts(["ttl", "lease"]),
     )
     .option("--lease <id>", "attach the key to this lease", onlyOnce(readLeaseId))
-    .option(
-      "--if-version <n>",
-      "only if the key has this version; 0: it must not exist",
-      onlyOnce(integerParser(0)),
-    )
-    .option(
-      "--if-revision <n>",
-      "only if the key has this mod revision; 0: it must not exist",
-      onlyOnce(integerParser(0)),
-    )
+    .addOption(ifVersionOption())
+    .addOption(ifRevisionOption())
     .option("--prev", "also print the previous value");
   withExamples(
     command,
@@ -141,14 +134,11 @@ async function get(
 async function put(
   { client, output }: Session,
   { key, value }: { readonly key: string; readonly value: Value },
-  { ttl: ttlMs, keepTtl, lease, ifVersion, ifRevision, prev: previous }: PutFlags,
+  flags: PutFlags,
 ): Promise<void> {
   prepareQuickExit();
-  const conditions = {
-    ...(ifVersion !== undefined && { ifVersion }),
-    ...(ifRevision !== undefined && { ifRevision }),
-  };
-  const options = { ttlMs, keepTtl, lease, ...conditions, previous };
+  const { ttl: ttlMs, keepTtl, lease, prev: previous } = flags;
+  const options = { ttlMs, keepTtl, lease, ...conditionsIn(flags), previous };
   const result = await client.put(key, value, options);
   const { version, revision } = result;
   // Bytes come from standard input, which is the way to pass a secret.
