@@ -4,6 +4,7 @@ import { QuorateError } from "../client/error.ts";
 import { pause } from "../client/retries.ts";
 import { CommandError, EXIT, interruptible } from "./exit.ts";
 import type { Session } from "./session.ts";
+import { pluralize } from "./units.ts";
 
 interface Replacement {
   readonly oldName: string;
@@ -74,7 +75,7 @@ function nextStep(
   if (found.keepsUp === true) return { promote: [newName], remove: [oldName] };
   if (found.lag === null) return `waiting for the leader to report the lag of ${newName}`;
   if (found.matched === 0) return `waiting for ${newName} to be started`;
-  return `waiting for ${newName}: it is ${found.lag} entries behind`;
+  return `waiting for ${newName}: it is ${pluralize(found.lag ?? 0, "entry", "entries")} behind`;
 }
 
 function requireMember(members: readonly Member[], name: string, advice: string): Member {

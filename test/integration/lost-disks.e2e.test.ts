@@ -302,7 +302,7 @@ test("the --to that a restore prints gives the other members the same state", as
   await untilArchived(folder, n1);
   const b = JSON.parse(await restoreAs("b", file, "--to", to, "--output", "json"));
   expect(b).toMatchObject({ file, to, keys: 1 });
-  expect(text).toContain(`revision ${b.revision}, 1 keys`);
+  expect(text).toContain(`revision ${b.revision}, 1 key`);
   const c = JSON.parse(await restoreAs("c", b.file, "--to", b.to, "--output", "json"));
   expect(c).toEqual({ ...b, name: "c", data_dir: join(cluster.folder, "c") });
 });

@@ -5,7 +5,7 @@ import { Output, type OutputFlags } from "../output.ts";
 import { Progress } from "../progress.ts";
 import { warn } from "../session.ts";
 import { formatLocalTime, readRestorePoint } from "../times.ts";
-import { formatSize } from "../units.ts";
+import { formatSize, pluralize } from "../units.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../../server/config/config.ts";
 import { formatRestorePoint } from "../../server/config/values.ts";
 import { runOffline } from "../offline-command.ts";
@@ -92,7 +92,7 @@ function withProgress<Result>(
 
 function describeState(revision: number, keys: number, time: number | null): string {
   const when = time === null ? "" : `, as of ${formatLocalTime(time)}`;
-  return `revision ${revision}, ${keys} keys${when}`;
+  return `revision ${revision}, ${pluralize(keys, "key")}${when}`;
 }
 
 function checkAndPrint(from: string, flags: Flags): Promise<void> {

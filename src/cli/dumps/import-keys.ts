@@ -45,7 +45,10 @@ export async function importKeys(
   // A failed export leaves an empty file.
   if (imported + skipped === 0) session.warn("there are no keys to import");
   const others = skipped === 0 ? "" : `; ${skipped} skipped`;
-  session.output.print(`${imported} keys imported${others}`, { imported, left_out: skipped });
+  session.output.print(`${pluralize(imported, "key")} imported${others}`, {
+    imported,
+    left_out: skipped,
+  });
   return skipped + incomplete === 0 ? EXIT.done : EXIT.partly;
 }
 

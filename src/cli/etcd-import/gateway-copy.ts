@@ -105,9 +105,9 @@ async function copyKeys(
     if (page.more !== true) break;
     const last = Number(kvs.at(-1)?.mod_revision);
     next = last === next ? last + 1 : last;
-    warn(`${copied} keys copied`);
+    warn(`${pluralize(copied, "key")} copied`);
   }
-  output.print(`copied ${copied} keys of revision ${revision}`, { copied, revision });
+  output.print(`copied ${pluralize(copied, "key")} of revision ${revision}`, { copied, revision });
   return revision;
 }
 
@@ -207,7 +207,8 @@ async function compare({ from, to, range }: CopyContext, { output }: Session): P
     const text = `${pluralize(differing, "key differs", "keys differ")}, such as ${names}`;
     throw new CommandError(`${text}: start the import again`, EXIT.failed);
   }
-  output.print(`all ${compared} keys are the same on both sides`, { compared, differing });
+  const same = compared === 1 ? "the only key is" : `all ${compared} keys are`;
+  output.print(`${same} the same on both sides`, { compared, differing });
 }
 
 /** Yields all keys of a range. Keys are byte strings, and values are base64. */

@@ -127,7 +127,10 @@ class EtcdImporter {
       return this.#copy(signal);
     });
     const revision = this.#revision;
-    this.#output.print(`copied ${copied} keys of revision ${revision}`, { copied, revision });
+    this.#output.print(`copied ${pluralize(copied, "key")} of revision ${revision}`, {
+      copied,
+      revision,
+    });
     signal.throwIfAborted();
     if (!this.#options.follows) return;
     this.#warn(`following from revision ${revision}; Ctrl-C stops and compares both sides`);
@@ -169,7 +172,8 @@ class EtcdImporter {
           "cluster had passed that revision: clients must list them again",
       );
     }
-    this.#output.print(`all ${compared} keys are the same on both sides`, { compared, differing });
+    const same = compared === 1 ? "the only key is" : `all ${compared} keys are`;
+    this.#output.print(`${same} the same on both sides`, { compared, differing });
   }
 
   async close(): Promise<void> {
