@@ -45,7 +45,8 @@ export interface Session {
 
 /**
  * The kind of a command, which determines how an unknown outcome is reported. `copy` is a read that
- * fails if its output is closed early. `files` changes local files, and continues without output.
+ * fails if its output is closed early. `files` changes local files or reports by its exit code, and
+ * continues without output.
  */
 export type CommandKind = "read" | "copy" | "files" | "write" | "members";
 

@@ -1,4 +1,4 @@
-/** Shows the steps of `undo` and `push`, and asks whether to write them. */
+/** Shows the steps of `undo`, `push` and `copy`, and asks whether to write them. */
 import { Buffer } from "node:buffer";
 import { QuorateError } from "../client/error.ts";
 import {
@@ -49,6 +49,7 @@ export const LOCK_REASONS: Readonly<Record<LockReason, string>> = {
 const REASONS: Readonly<Record<Exclude<StepResult, "done">, string>> = {
   changed: "it has changed meanwhile",
   lease_ended: "its lease or TTL has ended",
+  leased: "it has a granted lease",
   lease_denied: "its lease has other keys, which you may not write",
   ...LOCK_REASONS,
   too_large: "its value is too large for this cluster",
@@ -165,7 +166,7 @@ interface FormattedKey {
 }
 
 /** `key` is a byte string. */
-function formatKey(key: string): FormattedKey {
+export function formatKey(key: string): FormattedKey {
   const bytes = Buffer.from(key, "latin1");
   const { value, encoding } = valueToJson(bytes);
   const named = { key: value, ...(encoding && { key_encoding: encoding }) };
@@ -175,11 +176,11 @@ function formatKey(key: string): FormattedKey {
 export function planText(
   { purpose }: Pick<Plan, "purpose">,
   counts: Counts,
-  unit: "keys" | "files" = "keys",
+  unit: "key" | "file" = "key",
 ): string {
   const { create, update, skip } = counts;
-  const plan = `create ${create}, update ${update}, delete ${counts.delete} and skip ${skip}`;
-  return `${purpose}: ${plan} ${unit}.${locksText(counts)}`;
+  const writes = `create ${create}, update ${update}, delete ${counts.delete}`;
+  return `${purpose}: ${writes} and skip ${pluralize(skip, unit)}.${locksText(counts)}`;
 }
 
 /** `subject` begins the summary, as in "Undo to revision 7". */

@@ -31,8 +31,11 @@ export interface KeyState {
 /** `lock`: the key belongs to a lock or an election. `maybe_lock`: its name is ambiguous. */
 export type LockReason = "lock" | "maybe_lock";
 
-/** Why a key is left as it is. `lease_ended` means that it would have expired. */
-export type SkipReason = LockReason | "lease_ended";
+/**
+ * Why a key is left as it is. `lease_ended` means that it would have expired. `leased` means that
+ * it has a granted lease, which only a copy skips.
+ */
+export type SkipReason = LockReason | "lease_ended" | "leased";
 
 /** What to do to one key. */
 export interface Step {
@@ -131,18 +134,24 @@ export async function* keysAt(
   }
 }
 
-/** Yields the steps that turn the `current` keys into the `earlier` ones, in key order. */
+/**
+ * Yields the steps that turn the `current` keys into the `earlier` ones, in key order. With
+ * `rewritesEqual`, a key that is the same in both gets a step too.
+ */
 export async function* stepsBetween(
   earlier: AsyncIterator<KeyState, void>,
   current: AsyncIterator<KeyState, void>,
-  { withCurrentValues = false }: { readonly withCurrentValues?: boolean } = {},
+  {
+    withCurrentValues = false,
+    rewritesEqual = false,
+  }: { readonly withCurrentValues?: boolean; readonly rewritesEqual?: boolean } = {},
 ): AsyncGenerator<Step, void, void> {
   const next = async (keys: typeof earlier) => (await keys.next()).value ?? null;
   let [old, now] = [await next(earlier), await next(current)];
   while (old !== null || now !== null) {
     const isOld = old !== null && (now === null || old.key <= now.key);
     const isNow = now !== null && (old === null || now.key <= old.key);
-    const step = stepOf(isOld ? old : null, isNow ? now : null);
+    const step = stepOf(isOld ? old : null, isNow ? now : null, rewritesEqual);
     const currentValue = withCurrentValues && isNow ? now?.value : undefined;
     if (step !== null) yield currentValue === undefined ? step : { ...step, currentValue };
     if (isOld) old = await next(earlier);
@@ -224,13 +233,13 @@ export function bytesToWrite(steps: readonly Step[]): number {
 }
 
 /** Divides steps into small transactions, and keeps their order. */
-export function batchesOf(steps: readonly Step[]): Step[][] {
+export function batchesOf(steps: readonly Step[], keysMax = TXN_KEYS_MAX): Step[][] {
   const batches: Step[][] = [];
   let bytes = 0;
   for (const step of steps) {
     const batch = batches.at(-1);
     bytes += step.bytes;
-    if (batch !== undefined && batch.length < TXN_KEYS_MAX && bytes <= BATCH_BYTES_MAX) {
+    if (batch !== undefined && batch.length < keysMax && bytes <= BATCH_BYTES_MAX) {
       batch.push(step);
     } else {
       batches.push([step]);
@@ -240,13 +249,13 @@ export function batchesOf(steps: readonly Step[]): Step[][] {
   return batches;
 }
 
-function stepOf(old: KeyState | null, now: KeyState | null): Step | null {
+function stepOf(old: KeyState | null, now: KeyState | null, rewritesEqual: boolean): Step | null {
   const key = (old ?? now)?.key ?? "";
   const hasLease = old !== null && now !== null && isSameLease(old.lease, now.lease);
   const isExpired = !hasLease && old?.lease?.hasEnded === true && ttlLeftMs(old.lease) === null;
   // A key that has moved from an ended lease to another one counts as unchanged.
   const hasMoved = isExpired && now !== null && now.lease !== null;
-  if (old?.value === now?.value && (hasLease || hasMoved)) return null;
+  if (!rewritesEqual && old?.value === now?.value && (hasLease || hasMoved)) return null;
   const currentBytes = sizeOf(now);
   const modRevision = now?.modRevision ?? 0;
   const unwritten = { key, modRevision, value: "", lease: null, bytes: 0, currentBytes };
@@ -257,6 +266,12 @@ function stepOf(old: KeyState | null, now: KeyState | null): Step | null {
   const lease = hasLease && old.lease !== null ? "keep" : old.lease;
   const action = now === null ? "create" : "update";
   return { ...unwritten, action, value: old.value, lease, bytes: sizeOf(old), addedTtls };
+}
+
+export function deletionOf(state: KeyState): Step {
+  const { key, modRevision, value: currentValue } = state;
+  const sizes = { bytes: 0, currentBytes: sizeOf(state), addedTtls: hasTtl(state) ? -1 : 0 };
+  return { key, action: "delete", modRevision, value: "", lease: null, currentValue, ...sizes };
 }
 
 function sizeOf(state: KeyState | null): number {
@@ -280,7 +295,7 @@ function isSameLease(old: KeyLease | null, now: KeyLease | null): boolean {
   return Math.abs(old.expiresAt - now.expiresAt) < TTL_TOLERANCE_MS;
 }
 
-function lockReasonIn(state: KeyState | null): LockReason | null {
+export function lockReasonIn(state: KeyState | null): LockReason | null {
   if (state === null || state.lease === null) return null;
   return lockReasonOf(state.key, state.lease.id, { hasValue: state.value !== "" });
 }

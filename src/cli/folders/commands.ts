@@ -1,4 +1,4 @@
-/** `quorate push` and `quorate pull`: a folder's files as the keys with a prefix, and back. */
+/** `quorate push`, `pull` and `copy`: between a folder's files and prefixes of keys. */
 import { Argument, type Command, InvalidArgumentError, Option } from "commander";
 import { integerParser, readName } from "../argument-parsers.ts";
 import { atOption } from "../at-option.ts";
@@ -7,14 +7,17 @@ import { diffOption } from "../global-options.ts";
 import { requireTerminal } from "../input.ts";
 import { splitAtDashes } from "../child/run-program.ts";
 import {
+  type CommandKind,
   type CommonOptions,
   hasDefaultTimeout,
   withCommonOptions,
   withSession,
 } from "../session.ts";
 import { undoCommand } from "../undo/command-line.ts";
+import type { CopyFlags } from "./copy.ts";
 import type { PullFlags } from "./pull.ts";
 import type { PushFlags } from "./push.ts";
+import type { WriteFlags } from "./write-prefix.ts";
 
 const EXCLUSIONS = `
 A glob matches a name at any depth. With a slash at its start or in its middle, it matches from the
@@ -22,6 +25,11 @@ folder. With a slash at its end, it matches only folders. Braces and extended gl
 work, so escape literal parentheses: '*\\(1\\)*'.
 Excluded names, .git, names that begin with .quorate, and the keys of locks are never written or
 deleted.`;
+
+const WRITE_EXIT_CODES = `\
+Exit codes: 0 success; 1 a key changed meanwhile, nothing changed, or --exit-code found differences;
+2 usage error; 3 failed, nothing changed; 4 outcome unknown; 6 a file or key was skipped, or
+--no-atomic stopped halfway.`;
 
 const PUSH_NOTES = `
 Each file becomes a key: the prefix, and then its path. Only differences are written, in one
@@ -33,8 +41,20 @@ Examples:
   quorate push ./config app/ --delete --diff
   quorate push ./config app/ --delete --exclude '*.md' --yes
 
-Exit codes: 0 success; 1 a key changed meanwhile, nothing changed; 2 usage error; 3 failed, nothing
-changed; 4 outcome unknown; 6 a file or key was skipped, or --no-atomic stopped halfway.`;
+${WRITE_EXIT_CODES}`;
+
+const COPY_NOTES = `
+The values and remaining TTLs of one revision are copied. Only differences are written, in one
+transaction of up to 128 changes and nearly 6 MiB. A moved key counts as two changes. Locks and keys
+with a granted lease are skipped in both prefixes. --exclude takes the globs of push.
+With --output raw, the command prints only the revision to pass to quorate undo --to.
+
+Examples:
+  quorate copy staging/ prod/ --delete --dry-run --diff --exit-code
+  quorate copy staging/ prod/ --delete --yes
+  quorate copy old/ new/ --move
+
+${WRITE_EXIT_CODES}`;
 
 const PULL_NOTES = `
 Each key becomes a file, and each changed file is replaced by a rename. The program runs when the
@@ -53,6 +73,7 @@ stopped halfway.`;
 export function addFolderCommands(program: Command): void {
   addPushCommand(program);
   addPullCommand(program);
+  addCopyCommand(program);
 }
 
 function addPushCommand(program: Command): void {
@@ -62,25 +83,67 @@ function addPushCommand(program: Command): void {
     .addArgument(folderArgument())
     .addArgument(prefixArgument())
     .option("--delete", "also delete the keys that have no file")
-    .addOption(excludeOption())
-    .option("--include-ignored", "also push the files that a .gitignore names")
-    .option("--dry-run", "list every change, and write nothing")
-    .addOption(diffOption("show each change of the preview as a unified diff"))
-    .option("--yes", "skip the confirmation")
-    .option("--no-atomic", "use several transactions if the changes do not fit one");
-  withCommonOptions(command)
+    .option("--include-ignored", "also push the files that a .gitignore names");
+  withWriteOptions(command)
     .addHelpText("after", PUSH_NOTES)
     .action(async (folder: string, prefix: string, flags: CommonOptions & PushFlags) => {
-      if (!flags.dryRun && !flags.yes) requireTerminal({ hasDataOnStdin: false });
+      const kind = checkedKindOf(flags);
       const commandFor = (revision: number): string =>
         undoCommand(command, { prefixes: [prefix], keys: [] }, revision);
       // Imported here, as the other commands start faster without it.
       const { push } = await import("./push.ts");
       const options = { ...flags, mayExtendTimeout: hasDefaultTimeout(command) };
-      await withSession(options, flags.dryRun ? "read" : "write", (session) =>
+      await withSession(options, kind, (session) =>
         push(session, { folder, prefix, commandFor }, flags),
       );
     });
+}
+
+function addCopyCommand(program: Command): void {
+  const command = program
+    .command("copy")
+    .description("Copy or move the keys with a prefix to another prefix, all or nothing.")
+    .addArgument(prefixArgument("<source>", "the prefix to read, such as staging/"))
+    .addArgument(prefixArgument("<target>", "the prefix to write, such as prod/"))
+    .option("--move", "also delete the source keys that are copied")
+    .option("--delete", "also delete the target keys that have no source key");
+  withWriteOptions(command)
+    .addHelpText("after", COPY_NOTES)
+    .action(async (source: string, prefix: string, flags: CommonOptions & CopyFlags) => {
+      if (source.startsWith(prefix) || prefix.startsWith(source)) {
+        throw new CommandError(`the prefixes ${source} and ${prefix} overlap`, EXIT.usage);
+      }
+      const kind = checkedKindOf(flags);
+      const prefixes = flags.move ? [source, prefix] : [prefix];
+      const commandFor = (revision: number): string =>
+        undoCommand(command, { prefixes, keys: [] }, revision);
+      const { copy } = await import("./copy.ts");
+      const options = { ...flags, mayExtendTimeout: hasDefaultTimeout(command) };
+      await withSession(options, kind, (session) =>
+        copy(session, { source, prefix, commandFor }, flags),
+      );
+    });
+}
+
+/** Adds the options that `push` and `copy` share. */
+function withWriteOptions(command: Command): Command {
+  command
+    .addOption(excludeOption())
+    .option("--dry-run", "list every change, and write nothing")
+    .addOption(diffOption("show each change of the preview as a unified diff"))
+    .option("--exit-code", "with --dry-run, exit with 1 if there are differences")
+    .option("--yes", "skip the confirmation")
+    .option("--no-atomic", "use several transactions if the changes do not fit one");
+  return withCommonOptions(command);
+}
+
+/** Returns the kind of a push or a copy. Throws CommandError if its options cannot work. */
+function checkedKindOf({ dryRun, exitCode, yes }: WriteFlags): CommandKind {
+  // A `read` would exit with 0 if a reader such as `head` closed the output.
+  if (dryRun) return exitCode ? "files" : "read";
+  if (exitCode) throw new CommandError("--exit-code is for a preview: add --dry-run", EXIT.usage);
+  if (!yes) requireTerminal({ hasDataOnStdin: false });
+  return "write";
 }
 
 function addPullCommand(program: Command): void {
@@ -118,8 +181,11 @@ function folderArgument(): Argument {
   return new Argument("<folder>", "the folder of the files").argParser(readName);
 }
 
-function prefixArgument(): Argument {
-  return new Argument("<prefix>", "the prefix of the keys, such as app/").argParser((text) => {
+function prefixArgument(
+  name = "<prefix>",
+  about = "the prefix of the keys, such as app/",
+): Argument {
+  return new Argument(name, about).argParser((text) => {
     if (text.endsWith("/")) return text;
     throw new InvalidArgumentError("End the prefix with a slash, as in app/.");
   });

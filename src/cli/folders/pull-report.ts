@@ -59,7 +59,7 @@ export function printPlan({ output, folder }: Reported, round: Round): void {
   const [path, { revision }] = [folder.display(""), round];
   const purpose = `To pull revision ${revision} into ${oneLine(path)}`;
   const data = { folder: path, ...countFields(counts), revision, dry_run: true };
-  output.print(planText({ purpose }, counts, "files"), data);
+  output.print(planText({ purpose }, counts, "file"), data);
 }
 
 function countsOf({ plan, skipped }: Round): Counts {

@@ -31,6 +31,7 @@ test("only differences are written, in one revision", async () => {
     skipped: 0,
     revision: before + 1,
     undo: `quorate undo diff/ --to ${before}`,
+    previous_revision: before,
   });
   expect(await keysOf(cli, "diff/")).toEqual({ same: "1", edited: "new", "sub/added": "\xff\r\n" });
   const again = printed(await push(folder, "diff/", "--delete"));
