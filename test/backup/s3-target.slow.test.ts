@@ -2,62 +2,30 @@
 import { execFileSync } from "node:child_process";
 import { hash, randomBytes } from "node:crypto";
 import { lookup as systemLookup } from "node:dns";
-import { once } from "node:events";
-import { writeFileSync } from "node:fs";
+import { statSync, truncateSync, utimesSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
-import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
-import type { AddressInfo } from "node:net";
-import { join } from "node:path";
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { rootCertificates } from "node:tls";
-import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import { beforeEach, expect, test, vi } from "vitest";
 import { openBackupTarget } from "../../src/backup/targets/open-target.ts";
 import { s3ConnectionOf } from "../../src/backup/targets/s3-connection.ts";
 import { openS3 } from "../../src/backup/targets/s3-target.ts";
 import { type BackupTarget, backupName } from "../../src/backup/targets/target.ts";
 import { OperatorError } from "../../src/lib/operator-error.ts";
 import { readBackup } from "../../src/backup/reading/read-backup.ts";
-import { temporaryFolder } from "../support/temporary-folder.ts";
 import { until } from "../support/until.ts";
+import { EMPTY_LIST, type Respond, serve, stubAwsEnvironment } from "./s3-mock.ts";
 
 const MIB = 1024 * 1024;
 const LARGE = 8 * MIB + 1;
-const EMPTY_LIST = "<ListBucketResult></ListBucketResult>";
 
 let credentialsFile: string;
 
 beforeEach(() => {
-  for (const name of Object.keys(process.env).filter((each) => each.startsWith("AWS_"))) {
-    vi.stubEnv(name, undefined);
-  }
-  credentialsFile = join(temporaryFolder(), "credentials");
-  vi.stubEnv("AWS_SHARED_CREDENTIALS_FILE", credentialsFile);
-  vi.stubEnv("AWS_CONFIG_FILE", `${credentialsFile}.config`);
-  vi.stubEnv("AWS_EC2_METADATA_DISABLED", "true");
-  vi.stubEnv("AWS_ACCESS_KEY_ID", "id");
-  vi.stubEnv("AWS_SECRET_ACCESS_KEY", "secret");
+  credentialsFile = stubAwsEnvironment();
 });
-afterEach(() => vi.unstubAllEnvs());
-
-type Respond = (request: IncomingMessage, response: ServerResponse) => unknown;
-
-/** Starts a server. `seen` has its requests, such as `PUT /bucket/key?partNumber=1`. */
-async function serve(respond: Respond, silenceMs?: number) {
-  const seen: string[] = [];
-  const server = createServer((request, response) => {
-    seen.push(`${request.method} ${request.url?.replace(/[?&]x-id=\w+/, "")}`);
-    request.resume().on("end", () => respond(request, response));
-  }).listen(0, "127.0.0.1");
-  onTestFinished(() => {
-    server.closeAllConnections();
-    server.close();
-  });
-  await once(server, "listening");
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  return { seen, url, target: openS3(`s3://bucket/of?endpoint=${url}`, silenceMs) };
-}
 
 function write(target: BackupTarget, bytes: number): Promise<void> {
   return target.write("b", Readable.from([Buffer.alloc(bytes)]), new AbortController().signal);
@@ -170,6 +138,23 @@ test("the client switches to the region that the server reports in an error", as
     return response.writeHead(400).end(`<Error>${code}<Region>garage</Region></Error>`);
   });
   expect(await target.list()).toEqual([]);
+});
+
+test("one redirect sets the region of all later parts and operations", async () => {
+  let redirects = 0;
+  const { target } = await serve((request, response) => {
+    if (request.headers.authorization.includes("/eu-west-1/s3/")) {
+      if (request.method === "GET") return response.end(EMPTY_LIST);
+      return multipart("<CompleteMultipartUploadResult/>")(request, response);
+    }
+    redirects++;
+    response.writeHead(301, { "x-amz-bucket-region": "eu-west-1" });
+    return response.end("<Error><Code>PermanentRedirect</Code></Error>");
+  });
+  await write(target, LARGE);
+  await target.list();
+  await target.remove("b");
+  expect(redirects).toBe(1);
 });
 
 test("listing follows pagination", async () => {
@@ -313,25 +298,6 @@ test("a listing without a token continues by marker, or fails", async () => {
   await expect(stuck.target.names("a", "")).rejects.toThrow("cuts off the listing");
 });
 
-test("temporary credentials are fetched once, until they are about to expire", async () => {
-  let minutes = 1;
-  const provider = await serve((_, response) => {
-    const Expiration = new Date(Date.now() + minutes * 60_000).toISOString();
-    response.end(
-      JSON.stringify({ AccessKeyId: "id", SecretAccessKey: "s", Token: "t", Expiration }),
-    );
-  });
-  vi.stubEnv("AWS_ACCESS_KEY_ID", undefined);
-  vi.stubEnv("AWS_CONTAINER_CREDENTIALS_FULL_URI", provider.url);
-  const { target } = await serve((_, response) => response.end(EMPTY_LIST));
-  await target.list();
-  minutes = 60;
-  await target.list();
-  const fetched = provider.seen.length;
-  for (let left = 3; left > 0; left--) await target.list();
-  expect([fetched > 1, provider.seen.length]).toEqual([true, fetched]);
-});
-
 test("the proxy variables and the addressing style of the profile are used", async () => {
   const proxy = await serve((_, response) => response.end(EMPTY_LIST));
   for (const name of ["no_proxy", "NO_PROXY"]) vi.stubEnv(name, undefined);
@@ -347,6 +313,11 @@ test("the proxy variables and the addressing style of the profile are used", asy
 /** Resolves every name to loopback. */
 const toLoopback = (_host, options, done) => systemLookup("127.0.0.1", options, done);
 
+/** Resolves no name, so that nothing is contacted. */
+const refusingLookup = (host, _options, done) => {
+  setImmediate(() => done(new Error(`asked for ${host}`)));
+};
+
 test.each([
   "endpoint_url = URL",
   "endpoint_url = URL/other\nservices = own\n[services own]\ns3 =\n  endpoint_url = URL",
@@ -358,8 +329,25 @@ test.each([
   await openS3("s3://bucket/of", undefined, toLoopback).list();
   await openS3(`s3://bucket/of?endpoint=${url}/given`).list();
   expect(seen.map((line) => line.split("?")[0])).toEqual(["GET /bucket/", "GET /given/bucket/"]);
-  vi.stubEnv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true");
-  expect((await s3ConnectionOf(1_000)).profileEndpoint).toBe(null);
+});
+
+test.for([
+  ["AWS_ENDPOINT_URL", "a variable"],
+  ["AWS_ENDPOINT_URL_S3", "the profile"],
+  ["endpoint_url", "a variable"],
+])("%s is ignored if %s says so, unlike the endpoint in the URL", async ([source, where]) => {
+  const { url, seen } = await serve((_, response) => response.end(EMPTY_LIST));
+  const profile = ["[default]"];
+  if (source === "endpoint_url") profile.push(`endpoint_url = ${url}`);
+  else vi.stubEnv(source, url);
+  if (where === "the profile") profile.push("ignore_configured_endpoint_urls = true");
+  else vi.stubEnv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true");
+  writeFileSync(`${credentialsFile}.config`, profile.join("\n"));
+  vi.stubEnv("no_proxy", "*");
+  const listed = openS3("s3://bucket", undefined, refusingLookup).list();
+  await expect(listed).rejects.toThrow("asked for bucket.s3.us-east-1.amazonaws.com");
+  await openS3(`s3://bucket?endpoint=${url}`).list();
+  expect(seen).toHaveLength(1);
 });
 
 test.each([
@@ -411,9 +399,19 @@ test.each(["AWS_CA_BUNDLE", "AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE"])(
   },
 );
 
+test("the size of a file is checked without reading the file", async () => {
+  const token = `${credentialsFile}.token`;
+  vi.stubEnv("AWS_WEB_IDENTITY_TOKEN_FILE", token);
+  writeFileSync(token, "token");
+  utimesSync(token, 0, 0);
+  await s3ConnectionOf(1_000);
+  expect(statSync(token).atimeMs).toBe(0);
+  truncateSync(token, 65 * MIB);
+  await expect(s3ConnectionOf(1_000)).rejects.toThrow("token is larger than the limit");
+});
+
 test("a node's backups resolve the endpoint through its resolver", async () => {
-  const lookup = (host, _options, done) => setImmediate(() => done(new Error(`asked for ${host}`)));
   const backupTo = "s3://bucket/kv?endpoint=http://localhost:1";
-  const target = await openBackupTarget({ backupTo, backupRecipient: [] }, lookup);
+  const target = await openBackupTarget({ backupTo, backupRecipient: [] }, refusingLookup);
   await expect(target.list()).rejects.toThrow("asked for localhost");
 });

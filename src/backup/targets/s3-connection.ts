@@ -7,7 +7,7 @@ import type { LookupFunction, Socket } from "node:net";
 import { getProfileName, parseKnownFiles } from "@smithy/core/config";
 import { InputError } from "../../lib/input-error.ts";
 import { decodePem } from "../../lib/pem.nodejs.ts";
-import { readAll } from "../../lib/read-input.nodejs.ts";
+import { checkSize, readAll } from "../../lib/read-input.nodejs.ts";
 import { endpointOf } from "./s3-settings.ts";
 
 export interface S3Connection {
@@ -18,6 +18,8 @@ export interface S3Connection {
   };
   /** The server that the profile names, or null. */
   readonly profileEndpoint: string | null;
+  /** Whether the servers that the profile and the environment name must not be used. */
+  readonly ignoresConfiguredEndpoints: boolean;
   /** Whether the bucket is part of the host name, also with a custom endpoint. */
   readonly isVirtualHosted: boolean;
 }
@@ -36,13 +38,16 @@ export async function s3ConnectionOf(
   lookup?: LookupFunction,
 ): Promise<S3Connection> {
   const { env } = process;
-  for (const name of FILE_VARIABLES) await refuseLargeFile(env[name] ?? "");
+  for (const path of FILE_VARIABLES.map((name) => env[name])) {
+    if (path) await refuseLargeFile(path);
+  }
   const sections = await parseKnownFiles({ ignoreCache: true });
   const profile = sections[getProfileName({})] ?? {};
   const services = sections[`services.${profile["services"]}`] ?? {};
   const endpoint = services["s3.endpoint_url"] || profile["endpoint_url"];
   const ignore =
     env["AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"] || profile["ignore_configured_endpoint_urls"];
+  const ignoresConfiguredEndpoints = ignore?.toLowerCase() === "true";
   const bundle = env["AWS_CA_BUNDLE"] || profile["ca_bundle"];
   // A node calls this for each operation, so the read must not block Raft's thread.
   const ca =
@@ -55,7 +60,8 @@ export async function s3ConnectionOf(
       httpsAgent: withTimeout(new https.Agent(options), idleTimeoutMs),
     },
     profileEndpoint:
-      endpoint && ignore?.toLowerCase() !== "true" ? endpointOf(endpoint, "the AWS profile") : null,
+      endpoint && !ignoresConfiguredEndpoints ? endpointOf(endpoint, "the AWS profile") : null,
+    ignoresConfiguredEndpoints,
     isVirtualHosted:
       profile["s3.addressing_style"] === "virtual" || env["AWS_S3_FORCE_PATH_STYLE"] === "false",
   };
@@ -63,8 +69,11 @@ export async function s3ConnectionOf(
 
 async function refuseLargeFile(path: string): Promise<void> {
   try {
-    // A pipe can be read only once.
-    if (!(await stat(path)).isFIFO()) await readAll(createReadStream(path), path);
+    const stats = await stat(path);
+    checkSize(stats.size, path);
+    // A device has no size. It may be empty like /dev/null, or endless like /dev/zero.
+    if (stats.isCharacterDevice() || stats.isBlockDevice())
+      await readAll(createReadStream(path), path);
   } catch (error) {
     // The SDK decides whether it needs a file that cannot be read.
     if (error instanceof InputError) throw error;

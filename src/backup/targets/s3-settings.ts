@@ -9,8 +9,10 @@ export interface S3Settings {
   readonly bucket: string;
   /** The prefix of the object keys. It is empty or ends with a slash. */
   readonly prefix: string;
-  /** The URL of the server, or null for that of the profile, or else Amazon S3. */
-  readonly endpoint: string | null;
+  /** The server that the location names, or null. */
+  readonly urlEndpoint: string | null;
+  /** The server that the environment names, or null. */
+  readonly variableEndpoint: string | null;
   /** `?endpoint=…` if the location has it, without any password. */
   readonly query: string;
   /** The region, or null to use the one in the AWS configuration files. */
@@ -25,13 +27,15 @@ export function s3SettingsOf(text: string): S3Settings {
   const { env } = process;
   const url = URL.parse(text);
   if (url === null || url.hostname === "") throw new OperatorError(`${text} names no bucket`);
-  const given =
-    url.searchParams.get("endpoint") || env["AWS_ENDPOINT_URL_S3"] || env["AWS_ENDPOINT_URL"];
+  const given = url.searchParams.get("endpoint");
+  const urlEndpoint = given ? endpointOf(given, text) : null;
+  const variable = env["AWS_ENDPOINT_URL_S3"] || env["AWS_ENDPOINT_URL"];
   const settings = {
     bucket: url.hostname,
     prefix: prefixOf(url),
-    endpoint: given ? endpointOf(given, text) : null,
-    query: given && url.search ? `?endpoint=${endpointOf(given, text)}` : "",
+    urlEndpoint,
+    variableEndpoint: variable && !given ? endpointOf(variable, text) : null,
+    query: urlEndpoint === null ? "" : `?endpoint=${urlEndpoint}`,
     region: env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || null,
     attemptsMax: Number(env["AWS_MAX_ATTEMPTS"]) || ATTEMPTS_DEFAULT,
   };

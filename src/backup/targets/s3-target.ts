@@ -11,7 +11,9 @@ import {
   type _Object,
   S3Client,
   type S3ClientConfig,
+  type S3ServiceException,
 } from "@aws-sdk/client-s3";
+import { S3Credentials } from "./s3-credentials.ts";
 import { download } from "./s3-download.ts";
 import { type S3Connection, s3ConnectionOf } from "./s3-connection.ts";
 import { type S3Settings, s3SettingsOf } from "./s3-settings.ts";
@@ -23,10 +25,6 @@ const IDLE_TIMEOUT_MS = 60_000;
 
 const REGION_DEFAULT = "us-east-1";
 
-/** Temporary credentials are fetched again this long before they expire. */
-const RENEWAL_MS = 5 * 60_000;
-
-type Credentials = Awaited<ReturnType<S3Client["config"]["credentials"]>>;
 type File = Pick<StoredBackup, "name" | "bytes">;
 
 /** Opens `s3://bucket/prefix?endpoint=url`. Throws OperatorError. */
@@ -44,15 +42,15 @@ class S3Target implements BackupTarget {
   readonly recipients = "none";
   readonly #settings: S3Settings;
   readonly #connection: () => Promise<S3Connection>;
-  #credentials: Credentials | null = null;
-  #region: string | null;
+  readonly #credentials = new S3Credentials();
+  /** The region of the bucket, once the server has named it. */
+  #region: string | null = null;
 
   constructor(settings: S3Settings, connection: () => Promise<S3Connection>) {
     this.text = `s3://${settings.bucket}/${settings.prefix}`.slice(0, -1);
     this.query = settings.query;
     this.#settings = settings;
     this.#connection = connection;
-    this.#region = settings.region;
   }
 
   storedBytes(bytes: number): number {
@@ -92,12 +90,13 @@ class S3Target implements BackupTarget {
   }
 
   async #list(folder: string, after: string): Promise<readonly File[]> {
+    const tried = this.#region;
     try {
       return await this.#listPages(folder, after);
     } catch (error) {
       // MinIO and Garage report their region in an error, whereas Amazon S3 redirects.
       const { Region: region } = error as { readonly Region?: unknown };
-      if (typeof region !== "string" || region === "" || region === this.#region) throw error;
+      if (typeof region !== "string" || region === "" || region === tried) throw error;
       this.#region = region;
       return this.#listPages(folder, after);
     }
@@ -133,28 +132,41 @@ class S3Target implements BackupTarget {
 
   /** Each operation has its own client, because an upload modifies it. */
   async #client(): Promise<S3Client> {
-    const { requestHandler, profileEndpoint, isVirtualHosted } = await this.#connection();
-    const endpoint = this.#settings.endpoint ?? profileEndpoint;
-    const config: S3ClientConfig & { readonly ignoreCache: boolean } = {
-      ...(endpoint !== null && { endpoint, forcePathStyle: !isVirtualHosted }),
-      region: this.#region ?? configuredRegion,
+    const connection = await this.#connection();
+    const { urlEndpoint, variableEndpoint, attemptsMax } = this.#settings;
+    const configured = variableEndpoint ?? connection.profileEndpoint;
+    const endpoint = urlEndpoint ?? (connection.ignoresConfiguredEndpoints ? null : configured);
+    const region = this.#settings.region ?? (await configuredRegion());
+    const config: S3ClientConfig = {
+      ...(endpoint !== null && { endpoint, forcePathStyle: !connection.isVirtualHosted }),
+      region,
       followRegionRedirects: true,
-      maxAttempts: this.#settings.attemptsMax,
-      ignoreCache: true,
+      maxAttempts: attemptsMax,
       // Many S3-compatible servers lack the newer checksums, but all support Content-MD5.
       requestChecksumCalculation: "WHEN_REQUIRED",
       responseChecksumValidation: "WHEN_REQUIRED",
-      requestHandler,
+      requestHandler: connection.requestHandler,
     };
-    return new S3Client({ ...config, credentials: () => this.#currentCredentials(config) });
+    const client = new S3Client({
+      ...config,
+      region: async () => this.#region ?? region,
+      // Credentials come from the configured region, which may be the only one with a route to STS.
+      credentials: () => this.#credentials.current(config),
+    });
+    this.#rememberRedirects(client);
+    return client;
   }
 
-  /** Credentials without an expiry are read each time, because their file may be replaced. */
-  async #currentCredentials(config: S3ClientConfig): Promise<Credentials> {
-    const expiresAt = this.#credentials?.expiration?.getTime() ?? 0;
-    if (this.#credentials === null || expiresAt < Date.now() + RENEWAL_MS)
-      this.#credentials = await new S3Client(config).config.credentials();
-    return this.#credentials;
+  /** The SDK follows a redirect to the bucket's region, but only for one request. */
+  #rememberRedirects(client: S3Client): void {
+    client.middlewareStack.add(
+      (next) => (args) =>
+        next(args).catch((error: S3ServiceException) => {
+          this.#region = error.$response?.headers["x-amz-bucket-region"] || this.#region;
+          throw error;
+        }),
+      { step: "build" },
+    );
   }
 }
 

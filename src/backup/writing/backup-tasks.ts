@@ -74,8 +74,8 @@ export class BackupTasks {
       log.info(`backup to ${target.text}: ${name} has ${bytes} bytes`);
     } catch (error) {
       if (!isFailure(error, signal)) return;
-      const next = `retrying in ${Math.ceil(delayMs / 1_000)} s`;
-      log.warn(`backup to ${target.text} failed: ${reasonOf(error)}; ${next}`);
+      // The time of the next attempt is unknown: the backoff ends when no backup is needed.
+      log.warn(`backup to ${target.text} failed: ${reasonOf(error)}; retrying`);
     } finally {
       this.#backoff = { delayMs, until: clock.now() + delayMs };
     }
