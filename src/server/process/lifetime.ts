@@ -1,10 +1,17 @@
 /** Runs the server until a signal or a fatal error, then logs the reason and sets the exit code. */
+import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 import { exitCodeOf, SHUTDOWN_SIGNALS } from "./signals.ts";
 import { NewerFormatError } from "../../lib/bytes.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import { ApplyError } from "../../core/driver/apply-error.ts";
 import { StorageError } from "../../core/storage/storage-error.ts";
 import type { Log } from "./log.ts";
+
+/** The names of requests that run on the thread pool, and that can hang. */
+const THREAD_REQUESTS = new Set(["FSReqCallback", "FSReqPromise", "GetAddrInfoReqWrap"]);
+/** How long a node that has stopped waits for such requests, such as a write to its log. */
+const THREAD_WAIT_MS = 250;
+const THREAD_POLL_MS = 5;
 
 export interface RunningServer {
   /** Resolves if the server is to stop without a signal. */
@@ -50,10 +57,23 @@ export async function runUntilSignal(
     await Promise.race([stopping, running.finished ?? stopping]);
     await running.stop();
   } catch (error) {
+    // The request whose callback has caused the error counts as pending until that has returned.
+    await setImmediate();
     if (!isAbort(error)) failStop(log, error);
   }
+  await waitForThreads();
   log.info("stopped");
   process.exit(0);
+}
+
+async function waitForThreads(): Promise<void> {
+  for (let ms = 0; ms < THREAD_WAIT_MS && hasThreadWork(); ms += THREAD_POLL_MS) {
+    await sleep(THREAD_POLL_MS);
+  }
+}
+
+function hasThreadWork(): boolean {
+  return process.getActiveResourcesInfo().some((name) => THREAD_REQUESTS.has(name));
 }
 
 /**
@@ -61,10 +81,7 @@ export async function runUntilSignal(
  * a DNS lookup. If such work is pending, `execve` a shell that exits immediately with `code`.
  */
 function exitDespiteHungThreads(code: number): void {
-  const isWorking = process
-    .getActiveResourcesInfo()
-    .some((name) => name === "FSReqCallback" || name === "GetAddrInfoReqWrap");
-  if (!isWorking) return;
+  if (!hasThreadWork()) return;
   try {
     process.execve?.("/bin/sh", ["sh", "-c", `exit ${code}`], {});
   } finally {
