@@ -19,6 +19,7 @@ export async function bundleTesting(folder: string): Promise<void> {
     ["index.ts", "index.js", "esm"],
     ["index.ts", "index.cjs", "cjs"],
     ["exit-with-parent.ts", "exit-with-parent.js", "esm"],
+    ["probe-responder.ts", "probe-responder.js", "esm"],
   ] as const;
   for (const [source, name, format] of outputs) {
     const output = { file: join(folder, "testing", name), format };

@@ -1,7 +1,8 @@
-/** Starts, kills and stops the nodes of a test cluster. */
+/** Starts, kills, pauses and stops the nodes of a test cluster. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { inspect } from "node:util";
 import { TestNode } from "./node.ts";
 import { claimPorts, type Ports } from "./ports.ts";
 
@@ -17,7 +18,7 @@ export class Cluster {
   readonly #ports: Ports[] = [];
   readonly #nodes: TestNode[] = [];
   /** Operations run one at a time, in the order of their calls. */
-  #queue: Promise<void> = Promise.resolve();
+  #queue: Promise<unknown> = Promise.resolve();
   #stopped: Promise<void> | null = null;
 
   static async start(count: number, flags: readonly string[]): Promise<Cluster> {
@@ -44,19 +45,32 @@ export class Cluster {
     return this.#nodes.map(({ clientUrl }) => clientUrl);
   }
 
+  leader(): Promise<number> {
+    return this.#enqueue(async () => this.#nodes.indexOf(await this.#waitForLeader()));
+  }
+
   killLeader(): Promise<void> {
-    return this.#enqueue(async () => {
-      const leader = await this.#waitFor(
-        () => this.#findLeader(),
-        () => "the cluster has no leader",
-      );
-      await leader.kill();
-    });
+    return this.#enqueue(async () => (await this.#waitForLeader()).kill());
+  }
+
+  kill(index: number): Promise<void> {
+    return this.#enqueue(() => this.#nodeAt(index).kill());
+  }
+
+  pause(index: number): Promise<void> {
+    return this.#enqueue(() => this.#nodeAt(index).pause());
+  }
+
+  resume(index: number): Promise<void> {
+    return this.#enqueue(async () => this.#nodeAt(index).resume());
   }
 
   restart(): Promise<void> {
     return this.#enqueue(async () => {
-      for (const node of this.#nodes) if (!node.isRunning) node.start(this.#nodes);
+      for (const node of this.#nodes) {
+        if (node.isRunning) node.resume();
+        else node.start(this.#nodes);
+      }
       for (const node of this.#nodes) {
         await this.#waitFor(
           () => this.#isReady(node),
@@ -85,6 +99,13 @@ export class Cluster {
     this.#nodes.push(new TestNode({ name, folder: this.#folder, ports, flags }));
   }
 
+  #nodeAt(index: number): TestNode {
+    const node = Number.isInteger(index) ? this.#nodes[index] : undefined;
+    if (node !== undefined) return node;
+    const must = `a whole number from 0 to ${this.#nodes.length - 1}`;
+    throw new TypeError(`index must be ${must}, not ${inspect(index)}`);
+  }
+
   /** Throws if any node has ended, because the others may wait for it. */
   #isReady(node: TestNode): Promise<boolean> {
     const ended = this.#nodes.find(({ isRunning }) => !isRunning);
@@ -92,11 +113,19 @@ export class Cluster {
     return node.isReady();
   }
 
+  #waitForLeader(): Promise<TestNode> {
+    return this.#waitFor(
+      () => this.#findLeader(),
+      () => "the cluster has no leader",
+    );
+  }
+
   async #findLeader(): Promise<TestNode | false> {
-    const running = this.#nodes.filter(({ isRunning }) => isRunning);
+    const running = this.#nodes.filter(({ isRunning, isPaused }) => isRunning && !isPaused);
     if (2 * running.length <= this.#nodes.length) {
       const count = `${running.length} of ${this.#nodes.length} nodes are running`;
-      throw new Error(`the cluster has no leader, because ${count}: call restart() first`);
+      const remedy = this.#nodes.some(({ isPaused }) => isPaused) ? "resume()" : "restart()";
+      throw new Error(`the cluster has no leader, because ${count}: call ${remedy} first`);
     }
     const answers = await Promise.all(running.map((node) => node.isLeader()));
     const [leader = false, ...others] = running.filter((_, at) => answers[at]);
@@ -104,12 +133,12 @@ export class Cluster {
     return others.length === 0 && leader;
   }
 
-  #enqueue(operation: () => Promise<void>): Promise<void> {
+  #enqueue<T>(operation: () => Promise<T>): Promise<T> {
     const done = this.#queue.then(async () => {
       this.#throwIfStopped();
       this.#keepProcessAlive(true);
       try {
-        await operation();
+        return await operation();
       } finally {
         this.#keepProcessAlive(false);
       }

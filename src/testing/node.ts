@@ -2,7 +2,6 @@
  * One node of a test cluster. It is observed through its metrics port, which works with any log
  * settings, and needs neither TLS nor credentials.
  */
-import { get } from "node:http";
 import { join } from "node:path";
 import { Child } from "./child.ts";
 import { HOST, type Ports } from "./ports.ts";
@@ -10,7 +9,6 @@ import { HOST, type Ports } from "./ports.ts";
 /** What a process needs to run, and the credentials for flags that name an S3 bucket. */
 const INHERITED = /^(PATH|HOME|TZ|SYSTEMROOT|(DY)?LD_LIBRARY_PATH|ELECTRON_RUN_AS_NODE|AWS_\w+)$/i;
 const LINES_MAX = 20;
-const REQUEST_TIMEOUT_MS = 5_000;
 
 export interface NodeOptions {
   readonly name: string;
@@ -40,6 +38,10 @@ export class TestNode {
 
   get isRunning(): boolean {
     return this.#child !== null;
+  }
+
+  get isPaused(): boolean {
+    return this.#child?.isPaused ?? false;
   }
 
   /** Describes a node that has ended or is not ready, with its own messages. */
@@ -79,6 +81,14 @@ export class TestNode {
     await this.#child?.end("SIGKILL");
   }
 
+  pause(): Promise<void> {
+    return this.#runningChild().pause();
+  }
+
+  resume(): void {
+    this.#runningChild().resume();
+  }
+
   async isReady(): Promise<boolean> {
     if ((await this.#get("/readyz")) === null) return false;
     // A new cluster serves for a moment before its leader has set the quota.
@@ -95,17 +105,13 @@ export class TestNode {
   }
 
   /** Resolves to the body of a successful response, or else to null. */
-  #get(path: string): Promise<string | null> {
-    const { metrics: port } = this.#options.ports;
-    const options = { host: HOST, port, path, agent: false, timeout: REQUEST_TIMEOUT_MS };
-    return new Promise((resolve) => {
-      const request = get(options, (response) => {
-        let body = "";
-        response.setEncoding("utf8").on("data", (text: string) => (body += text));
-        response.on("close", () => resolve(response.statusCode === 200 ? body : null));
-      });
-      request.on("timeout", () => request.destroy()).on("error", () => resolve(null));
-    });
+  async #get(path: string): Promise<string | null> {
+    return this.#child?.probe(`http://${HOST}:${this.#options.ports.metrics}${path}`) ?? null;
+  }
+
+  #runningChild(): Child {
+    if (this.#child !== null) return this.#child;
+    throw new Error(`the Quorate node ${this.name} is not running: call restart() first`);
   }
 }
 

@@ -96,7 +96,9 @@ describe.skipIf(registryMissing !== null)(
       for (const name of about.builtIn) {
         expect(manifests).toContain(`bundled/${name}@${about.devDependencies[name]}/package.json`);
       }
-      const testing = ["exit-with-parent.js", "index.cjs", "index.js"].map((n) => `testing/${n}`);
+      const testing = ["exit-with-parent.js", "index.cjs", "index.js", "probe-responder.js"].map(
+        (n) => `testing/${n}`,
+      );
       expect(files).toEqual(expect.arrayContaining(testing));
       const known = [...types, ...parts, ...manifests, ...testing];
       const rest = files.filter((path) => !known.includes(path));

@@ -6,6 +6,7 @@ import { createServer } from "node:net";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { bundleTesting } from "../../dev/build/testing.ts";
+import about from "../../package.json" with { type: "json" };
 import { QuorateClient } from "../../src/client/index.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { PROGRAM } from "../support/node-process.ts";
@@ -61,6 +62,56 @@ test("killLeader kills each leader in turn, and restart brings the data back", a
   }
   await Promise.all([cluster.stop(), cluster.stop()]);
   expectNothingLeft();
+});
+
+test("leader names the node that leads, and kill ends the node with that index", async () => {
+  await using cluster = await startCluster({ nodes: 3 });
+  const first = await cluster.leader();
+  const status = await clientOf({ endpoints: [cluster.endpoints[first]] }).cluster.status();
+  expect(status).toMatchObject({ leader: `n${first + 1}` });
+  await cluster.kill(first);
+  await cluster.kill(first);
+  await expect(fetch(`${cluster.endpoints[first]}/version`)).rejects.toThrow();
+  expect(await cluster.leader()).not.toBe(first);
+  expect(nodeCount()).toBe(2);
+  await expect(cluster.pause(first)).rejects.toThrow("is not running: call restart() first");
+  await expect(cluster.resume(first)).rejects.toThrow("is not running: call restart() first");
+});
+
+test("a paused leader is replaced, and responds only after resume", async () => {
+  await using cluster = await startCluster({ nodes: 3 });
+  const first = await cluster.leader();
+  await cluster.pause(first);
+  await cluster.pause(first);
+  let hasResponded = false;
+  const response = fetch(`${cluster.endpoints[first]}/version`).then(() => (hasResponded = true));
+  const second = await cluster.leader();
+  await clientOf({ endpoints: [cluster.endpoints[second]] }).put("color", "blue");
+  expect([second === first, hasResponded]).toEqual([false, false]);
+  await cluster.resume(first);
+  await response;
+  const resumed = clientOf({ endpoints: [cluster.endpoints[first]] });
+  expect((await resumed.get("color")).value).toBe("blue");
+
+  await Promise.all([cluster.pause(0), cluster.pause(1)]);
+  await expect(cluster.leader()).rejects.toThrow("1 of 3 nodes are running: call resume()");
+  await cluster.kill(0);
+  await cluster.restart();
+  await cluster.pause(await cluster.leader());
+  await cluster.stop();
+  expectNothingLeft();
+});
+
+test("an index that names no node is a TypeError", async () => {
+  await using cluster = await startCluster();
+  for (const method of [cluster.kill, cluster.pause, cluster.resume]) {
+    for (const index of [1, -1, 0.5, "0", undefined, cluster.leader()]) {
+      const called = method(index);
+      await expect(called).rejects.toThrow(TypeError);
+      await expect(called).rejects.toThrow("index must be a whole number from 0 to 0");
+    }
+  }
+  expect(await cluster.leader()).toBe(0);
 });
 
 test("one node is the default, and its operations work with fake timers", async () => {
@@ -128,6 +179,10 @@ test("variables of the shell do not reach the nodes", async () => {
   expect(await clientOf(cluster).get("color")).toBeNull();
 });
 
+test("the package asks Yarn to unpack it, because a node cannot start from a zip file", () => {
+  expect(about.preferUnplugged).toBe(true);
+});
+
 describe("in another process", () => {
   /** Runs a CommonJS program that has `startCluster`. */
   function start(code: string) {
@@ -161,6 +216,42 @@ describe("in another process", () => {
     if (state === "are ready") await until("they are ready", () => parent.output === "ready\n");
     parent.child.kill("SIGKILL");
     await eventually(expectNothingLeft);
+  });
+
+  test("a paused node ends with its parent", async () => {
+    const parent = start(`
+      await (await startCluster()).pause(0);
+      console.log("paused");
+      setInterval(() => {}, 1_000);`);
+    await until("the node is paused", () => parent.output === "paused\n");
+    parent.child.kill("SIGKILL");
+    await eventually(expectNothingLeft);
+  });
+
+  test("a cluster works beside a mock that refuses every connection", async () => {
+    const parent = start(`
+      require("node:net").Socket.prototype.connect = function () {
+        return this.destroy(new Error("refused by the mock"));
+      };
+      const cluster = await startCluster();
+      console.log("the leader is", await cluster.leader());
+      await cluster.pause(0);`);
+    expect(await parent.closed).toEqual([0, null]);
+    expect(parent.output).toBe("the leader is 0\n");
+    await eventually(expectNothingLeft);
+  });
+
+  test.for(["bun", "deno"])("under %s, nodes use the Node.js on the PATH", async (runtime) => {
+    const parent = start(`
+      process.versions.${runtime} = "1.0.0";
+      process.env.PATH = require("node:path").dirname(process.execPath);
+      process.execPath = "/bin/false";
+      await (await startCluster()).stop();
+      process.env.PATH = process.env.TMPDIR;
+      await startCluster().catch(({ message }) => console.log(message));`);
+    expect(await parent.closed).toEqual([0, null]);
+    expect(parent.output).toContain("needs Node.js on the PATH");
+    expectNothingLeft();
   });
 
   test("no cluster gets the ports of another process's stopped node", async () => {
