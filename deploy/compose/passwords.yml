@@ -7,4 +7,4 @@ services:
       QUORATE_CLIENT_CERT_AUTH: "false"
       # A cluster that starts on empty volumes has no users. With this password, it enables
       # authentication before it serves a client.
-      QUORATE_ROOT_PASSWORD: ${ROOT_PASSWORD:?set it in .env to the password of root}
+      QUORATE_ROOT_PASSWORD: ${QUORATE_ROOT_PASSWORD:?set it in .env to the password of root}

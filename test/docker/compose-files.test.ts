@@ -20,5 +20,14 @@ test("no variable makes the file for production accept clients without a certifi
 
 test("the file that accepts such clients requires a root password", () => {
   const { environment } = parse(textOf("deploy/compose/passwords.yml")).services.quorate;
-  expect(environment.QUORATE_ROOT_PASSWORD).toMatch(/^\$\{ROOT_PASSWORD:\?/);
+  expect(environment.QUORATE_ROOT_PASSWORD).toMatch(/^\$\{QUORATE_ROOT_PASSWORD:\?/);
 });
+
+// Compose prefers the shell's variables to those in .env, and WSL exports NAME.
+test.each(["docker-compose.yml", "passwords.yml"])(
+  "%s for production reads only variables that begin with QUORATE_",
+  (file) => {
+    const variables = textOf(`deploy/compose/${file}`).match(/(?<=\$\{)\w+/g);
+    expect(variables.filter((name) => !name.startsWith("QUORATE_"))).toEqual([]);
+  },
+);

@@ -25,11 +25,10 @@ export class Hosts implements Installation {
   readonly #image: string;
   readonly #settings: string;
 
-  /** `settings` is the `.env` of n1. */
-  constructor(site: Site, image: string, settings = textOf("deploy/compose/n1.env")) {
+  constructor(site: Site, image: string) {
     this.#site = site;
     this.#image = image;
-    this.#settings = site.adapted(settings);
+    this.#settings = site.adapted(textOf("deploy/compose/n1.env"));
   }
 
   async install(host: Host): Promise<void> {
@@ -38,7 +37,7 @@ export class Hosts implements Installation {
       copyFileSync(join(this.#site.folder, "certs", file), join(host.folder, "certs", file));
     }
     this.copy(host, "docker-compose.yml");
-    const settings = `${settingsFor(host, this.#settings)}IMAGE=${this.#image}\n`;
+    const settings = `${settingsFor(host, this.#settings)}QUORATE_IMAGE=${this.#image}\n`;
     writeFileSync(join(host.folder, ".env"), settings);
     onTestFinished(() => this.wipe(host));
     await this.run(host, this.#site.blocks("With containers")[0]);
@@ -68,7 +67,7 @@ export class Hosts implements Installation {
   async run({ folder }: Host, commands: string): Promise<void> {
     const script = commands.replaceAll("docker compose", compose.join(" "));
     const inherited = Object.entries(process.env).filter(([name]) => {
-      return !/^(COMPOSE_.*|NAME|ADDRESS|CLUSTER|OWNER|IMAGE|ROOT_PASSWORD)$/.test(name);
+      return !/^(COMPOSE|QUORATE)_/.test(name);
     });
     const env = Object.fromEntries(inherited);
     await promisify(execFile)("bash", ["-ec", script], { cwd: folder, env });

@@ -4,6 +4,7 @@ import { randomBytes } from "node:crypto";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { ROOT } from "../dev/make-run.ts";
+import { textOf } from "../docs/manual.ts";
 import { Recipe } from "../docs/production/recipe.ts";
 import { Site } from "../docs/production/site.ts";
 import { needMissing } from "../docs/production/users.ts";
@@ -30,21 +31,34 @@ describe.skipIf(missing !== null)(missing ?? "three hosts with Docker Compose", 
     await followWholeRecipe(site, new Hosts(site, IMAGE));
   });
 
-  test("with the .env of 0.11.0 and all new files, nodes require client certificates", async () => {
+  test("with an .env that lacks the prefix QUORATE_, Compose refuses to start", async () => {
     const site = new Site();
-    const hosts = new Hosts(site, IMAGE, SETTINGS_OF_0_11);
+    const hosts = new Hosts(site, IMAGE);
+    const [host] = site.hosts;
+    hosts.copy(host, "docker-compose.yml");
+    await hosts.run(host, `echo '${SETTINGS_OF_0_11}' > .env`);
+    await expect(hosts.run(host, "docker compose config")).rejects.toThrow(/QUORATE_.*in \.env/);
+  });
+
+  test("with passwords.yml copied but not enabled, nodes require client certificates", async () => {
+    const site = new Site();
+    const hosts = new Hosts(site, IMAGE);
     for (const host of site.hosts) hosts.copy(host, "passwords.yml");
     await new Recipe(site, hosts).foundCluster();
   });
 
-  test.for(["", "ROOT_PASSWORD="])("passwords.yml needs a root password: '%s'", async (line) => {
-    const site = new Site();
-    const hosts = new Hosts(site, IMAGE);
-    const [host] = site.hosts;
-    const [, settings] = site.blocks("Accept passwords and tokens");
-    hosts.copy(host, "docker-compose.yml");
-    hosts.copy(host, "passwords.yml");
-    await hosts.run(host, `echo '${settings.replace(/^ROOT_PASSWORD=.*/m, line)}' > .env`);
-    await expect(hosts.run(host, "docker compose config")).rejects.toThrow("password of root");
-  });
+  test.for(["", "QUORATE_ROOT_PASSWORD="])(
+    "passwords.yml needs a root password: '%s'",
+    async (line) => {
+      const site = new Site();
+      const hosts = new Hosts(site, IMAGE);
+      const [host] = site.hosts;
+      const [, settings] = site.blocks("Accept passwords and tokens");
+      hosts.copy(host, "docker-compose.yml");
+      hosts.copy(host, "passwords.yml");
+      const password = settings.replace(/^QUORATE_ROOT_PASSWORD=.*/m, line);
+      await hosts.run(host, `echo '${textOf("deploy/compose/n1.env")}${password}' > .env`);
+      await expect(hosts.run(host, "docker compose config")).rejects.toThrow("password of root");
+    },
+  );
 });

@@ -151,6 +151,40 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
     expect(pod.terminationGracePeriodSeconds).toBe(grace);
   });
 
+  test.each([
+    ["", undefined],
+    ["-", ""],
+    ["fast", "fast"],
+  ])("turns the storage class %j into %j", (storageClass, expected) => {
+    const { spec } = render({ persistence: { storageClass } })("StatefulSet");
+    expect(spec.volumeClaimTemplates[0].spec.storageClassName).toBe(expected);
+  });
+
+  test("lets extraEnv replace a variable, because Kubernetes refuses duplicates", () => {
+    const names = ["ENDPOINTS", "CACERT", "ALLOW_HOST", "LOG_LEVEL"];
+    const extraEnv = names.map((name) => ({ name: `QUORATE_${name}`, value: "mine" }));
+    const find = render({ tls, settings: { "log-level": "warn" }, extraEnv });
+    const [{ env }] = find("StatefulSet").spec.template.spec.containers;
+    for (const each of extraEnv) {
+      expect(env.filter(({ name }) => name === each.name)).toEqual([each]);
+    }
+  });
+
+  test.each([
+    [{}, { cpu: "250m", memory: "512Mi" }],
+    [{ limits: { memory: "256Mi" } }, { cpu: "250m", memory: "256Mi" }],
+    [{ limits: { memory: "0.3G", cpu: 0.1 } }, { cpu: 0.1, memory: "0.3G" }],
+    [{ limits: { memory: 300_000_000, cpu: "100m" } }, { cpu: "100m", memory: 300_000_000 }],
+    [{ limits: { memory: "16Gi", cpu: 2 } }, { cpu: "250m", memory: "512Mi" }],
+    [{ limits: null }, { cpu: "250m", memory: "512Mi" }],
+    [{ requests: { memory: "2Gi" } }, { cpu: "250m", memory: "2Gi" }],
+    [{ requests: null }, undefined],
+    [null, undefined],
+  ])("keeps the default requests within the limits of %j", (resources, requests) => {
+    const [container] = render({ resources })("StatefulSet").spec.template.spec.containers;
+    expect(container.resources?.requests).toEqual(requests);
+  });
+
   test("adds --stop-timeout to the grace period", () => {
     const pod = render({ settings: { "stop-timeout": 60 } })("StatefulSet").spec.template.spec;
     expect(pod.terminationGracePeriodSeconds).toBe(71);
@@ -191,7 +225,7 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
     });
     const known = new Set([...settingsByFlag.keys()].map(variableOf));
     const others = Object.keys(env).filter((name) => !known.has(name));
-    expect(others).toEqual(["QUORATE_ENDPOINTS", "QUORATE_CACERT", "AWS_CA_BUNDLE"]);
+    expect(others).toEqual(["QUORATE_CACERT", "QUORATE_ENDPOINTS", "AWS_CA_BUNDLE"]);
 
     const { data } = find("Secret", "kv-quorate-tls");
     const certificate = new X509Certificate(decode(data["tls.crt"]));

@@ -21,11 +21,12 @@ image:
 # These cannot change after the installation.
 persistence:
   size: 8Gi
-  # The default is the cluster's default class.
+  # The default is the cluster's default class. "-" selects volumes that have no class.
   storageClass: ""
 
 # The quota for data is about a quarter of the memory limit, which must be 256Mi or more.
 # It also decides the default of settings.client-connections: see "Sizing" in docs/CONFIGURATION.md.
+# A limit below one of these default requests lowers that request.
 resources:
   requests: { cpu: 250m, memory: 512Mi }
   limits: { memory: 1Gi }
@@ -112,6 +113,7 @@ podSecurityContext:
   seccompProfile: { type: RuntimeDefault }
 
 # These have the format of a pod's env, volumes and volumeMounts.
+# A variable replaces one that `settings` sets, and the chart's QUORATE_ENDPOINTS or QUORATE_CACERT.
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []

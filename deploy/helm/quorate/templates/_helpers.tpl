@@ -37,6 +37,28 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- .Values.serviceAccount.name | default (ternary (include "quorate.name" .) "" .Values.serviceAccount.create) -}}
 {{- end -}}
 
+{{/* A Kubernetes quantity, such as 256Mi or 100m, as a plain number. */}}
+{{- define "quorate.quantity" -}}
+{{- $unit := regexFind "[A-Za-z]*$" (toString .) -}}
+{{- $factors := dict "" 1 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 -}}
+{{- mulf (trimSuffix $unit (toString .)) (get $factors $unit | default 1e15) -}}
+{{- end -}}
+
+{{/* Kubernetes refuses a request above its limit, so a low limit lowers the default request. */}}
+{{- define "quorate.resources" -}}
+{{- $resources := deepCopy (.Values.resources | default dict) -}}
+{{- range $name, $default := dict "cpu" "250m" "memory" "512Mi" -}}
+{{- $limit := get ($resources.limits | default dict) $name -}}
+{{- $isDefault := eq (get ($resources.requests | default dict) $name | toString) $default -}}
+{{- if and $limit $isDefault -}}
+{{- if lt (include "quorate.quantity" $limit | float64) (include "quorate.quantity" $default | float64) -}}
+{{- $_ := set $resources.requests $name $limit -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $resources -}}
+{{- end -}}
+
 {{/* Not empty if every client needs a certificate. */}}
 {{- define "quorate.requiresCertificates" -}}
 {{- $value := get (default dict .Values.settings) "client-cert-auth" -}}

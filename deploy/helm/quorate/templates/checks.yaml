@@ -76,7 +76,7 @@
 
 {{- range (dig "spec" "volumeClaimTemplates" list (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) -}}
 {{- $size := dig "metadata" "annotations" "quorate/size" "" . -}}
-{{- $class := dig "spec" "storageClassName" "" . -}}
+{{- $class := hasKey .spec "storageClassName" | ternary (.spec.storageClassName | default "-") "" -}}
 {{- if or (ne $size $.Values.persistence.size) (ne $class $.Values.persistence.storageClass) -}}
 {{- fail (printf "persistence cannot change from size %q and storageClass %q: that would replace the volumes. To enlarge them, edit their claims" $size $class) -}}
 {{- end -}}

@@ -4,6 +4,21 @@
 {{- $pod := printf "$(QUORATE_NAME).%s-nodes" $name -}}
 {{- $hosts := list (print $name "." .Release.Namespace) $pod (print $pod "." .Release.Namespace) -}}
 {{- $_ := set $settings "allow-host" (append $hosts (get .Values.settings "allow-host") | compact | join ",") -}}
+{{- $variables := dict -}}
+{{- range $flag, $value := merge $settings .Values.settings -}}
+{{- /* JSON prints a large number without an exponent. */ -}}
+{{- $text := kindIs "string" $value | ternary $value (toJson $value) -}}
+{{- $_ := set $variables (print "QUORATE_" ($flag | upper | replace "-" "_")) $text -}}
+{{- end -}}
+{{- /* For the command line in `kubectl exec`. */ -}}
+{{- $_ := set $variables "QUORATE_ENDPOINTS" (print (include "quorate.scheme" .) "://localhost:2379") -}}
+{{- if .Values.tls.enabled -}}
+{{- $_ := set $variables "QUORATE_CACERT" "/tls/ca.crt" -}}
+{{- end -}}
+{{- /* A server-side apply refuses a variable that is listed twice. */ -}}
+{{- range .Values.extraEnv -}}
+{{- $_ := unset $variables .name -}}
+{{- end -}}
 {{- $security := .Values.podSecurityContext | default dict -}}
 {{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" -}}
 {{- $security = omit $security "runAsUser" "runAsGroup" "fsGroup" -}}
@@ -82,10 +97,9 @@ spec:
             - name: QUORATE_NAME
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
-            {{- range $flag, $value := merge $settings .Values.settings }}
-            - name: QUORATE_{{ $flag | upper | replace "-" "_" }}
-              {{- /* JSON prints a large number without an exponent. */}}
-              value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+            {{- range $variable, $value := $variables }}
+            - name: {{ $variable }}
+              value: {{ quote $value }}
             {{- end }}
             {{- with .Values.auth }}
             {{- if or .rootPassword .existingSecret }}
@@ -95,13 +109,6 @@ spec:
                   name: {{ .existingSecret | default (print $name "-root") | quote }}
                   key: {{ quote .existingSecretPasswordKey }}
             {{- end }}
-            {{- end }}
-            # For the command line in `kubectl exec`.
-            - name: QUORATE_ENDPOINTS
-              value: {{ include "quorate.scheme" . }}://localhost:2379
-            {{- if .Values.tls.enabled }}
-            - name: QUORATE_CACERT
-              value: /tls/ca.crt
             {{- end }}
             {{- range .Values.extraEnv }}
             - {{ toJson . }}
@@ -126,7 +133,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
-          resources: {{ toJson .Values.resources }}
+          resources: {{ include "quorate.resources" . }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -180,7 +187,7 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .Values.persistence.storageClass }}
-        storageClassName: {{ quote . }}
+        storageClassName: {{ eq . "-" | ternary "" . | quote }}
         {{- end }}
         resources:
           requests: { storage: {{ .Values.persistence.size }} }
