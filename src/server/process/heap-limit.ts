@@ -16,8 +16,11 @@ const MIB = 1024 * 1024;
 const COMMANDS = new Set(["serve", "etcd", "restore", "recover", "inspect", "etcd-snapshot"]);
 /** Options by which the operator limits the heap. */
 const HEAP_OPTION = /--max[-_](old[-_]space|heap)[-_]size/;
-/** An attached debugger and inherited file descriptors would not survive `execve`. */
-const NOT_INHERITED = /--inspect|\/dev\/fd\/|\/proc\/self\/fd\//;
+/**
+ * An attached debugger and inherited file descriptors would not survive `execve`. A pending SIGPROF
+ * of the CPU profiler would kill the new process.
+ */
+const NOT_INHERITED = /--inspect|--cpu-prof|\/dev\/fd\/|\/proc\/self\/fd\//;
 /**
  * The last arguments of a re-executed process. A variable would not do, because the loader or a
  * preloaded module can remove it. Empty arguments do not change what `ps` and `pgrep` show.

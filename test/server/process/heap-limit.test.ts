@@ -58,6 +58,7 @@ test.each<[string, Partial<LaunchContext>]>([
 test.each<[string, Partial<LaunchContext>]>([
   ["it runs a client command", { args: ["get", "serve"] }],
   ["a debugger is enabled", { execArgv: ["--inspect-brk"] }],
+  ["the CPU profiler is enabled", { execArgv: ["--cpu-prof"] }],
   ["it reads an inherited file descriptor", { args: ["serve", "--config", "/dev/fd/3"] }],
 ])("the process does not re-execute itself if %s", (_why, launch) => {
   expect(reexecEnvironment({ ...usual, ...launch })).toBeNull();
