@@ -88,15 +88,28 @@ export async function updateKey<T>(
   }
 }
 
-/** Refuses an integer that JavaScript would round, as `change` may not even look at its field. */
+/** Refuses a number that JavaScript would round, as `change` may not even look at its field. */
 function parseExactJson(entry: Entry): unknown {
   let isRounded = false;
-  const parsed = parseJson(entry, (_name, value, { source = "" } = {}) => {
-    isRounded ||= /^-?\d{16,}$/.test(source) && String(value) !== source;
+  const parsed = parseJson(entry, (_name, value, { source } = {}) => {
+    isRounded ||= typeof value === "number" && source !== undefined && !isExact(value, source);
     return value;
   });
-  if (isRounded) throw inexactError(entry.key, "has an integer that JavaScript would round");
+  if (isRounded) throw inexactError(entry.key, "has a number that JavaScript would round");
   return parsed;
+}
+
+/** Whether `value` has the precision of the JSON number `source`, from which it was parsed. */
+function isExact(value: number, source: string): boolean {
+  if (/^-?\d{16,}$/.test(source)) return String(value) === source;
+  if (!Number.isFinite(value)) return false;
+  // Some languages print a double with 17 digits, such as 0.10000000000000001 for 0.1.
+  const notations = [String(value), value.toPrecision(17)];
+  return notations.map(significantDigitsOf).includes(significantDigitsOf(source));
+}
+
+function significantDigitsOf(number: string): string {
+  return /[1-9](?:\d*[1-9])?/.exec(number.replace(/\.|e.*/gi, ""))?.[0] ?? "";
 }
 
 function inexactError(key: string, problem: string): QuorateError {

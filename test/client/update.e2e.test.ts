@@ -120,6 +120,10 @@ test.for([
   ["update", Buffer.from([0xff, 0]), "INEXACT_VALUE"],
   ["updateJson", Buffer.from('"\xff"', "latin1"), "INEXACT_VALUE"],
   ["updateJson", Buffer.from('{"id":9007199254740993}'), "INEXACT_VALUE"],
+  ["updateJson", Buffer.from('{"id":9007199254740993.0}'), "INEXACT_VALUE"],
+  ["updateJson", Buffer.from('{"balance":1.000000000000000001}'), "INEXACT_VALUE"],
+  ["updateJson", Buffer.from('{"limit":1e999}'), "INEXACT_VALUE"],
+  ["updateJson", Buffer.from('{"step":1e-999}'), "INEXACT_VALUE"],
   ["updateJson", Buffer.from("{"), "NOT_JSON"],
 ])("%s leaves a value alone that it would damage: %s", async ([method, bytes, code]) => {
   await client.put("exact", bytes);
@@ -131,4 +135,10 @@ test("updateJson accepts the large numbers that JavaScript has written", async (
   const value = [2 ** 60, 1e30, "9007199254740993"];
   await client.putJson("large", value);
   expect((await client.updateJson("large", (same) => same)).value).toEqual(value);
+});
+
+test("updateJson accepts the notations that other languages use for a double", async () => {
+  const text = "[1.0, 1.50, -0.0, 0e5, 2.5E-3, 1e+06, 100, 0.10000000000000001, 5e-324]";
+  await client.put("notations", text);
+  expect((await client.updateJson("notations", (same) => same)).value).toEqual(JSON.parse(text));
 });
