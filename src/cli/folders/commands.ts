@@ -47,7 +47,7 @@ const COPY_NOTES = `
 The values and remaining TTLs of one revision are copied. Only differences are written, in one
 transaction of up to 128 changes and nearly 6 MiB. A moved key counts as two changes. Locks and keys
 with a granted lease are skipped in both prefixes. --exclude takes the globs of push.
-With --output raw, the command prints only the revision to pass to quorate undo --to.
+With --output raw, a write prints only the revision to pass to quorate undo --to.
 
 Examples:
   quorate copy staging/ prod/ --delete --dry-run --diff --exit-code

@@ -94,9 +94,15 @@ async function compare(job: Copy): Promise<Comparison> {
   }
   const transactions = transactionsOf(writes, removals);
   // A second run for the remaining keys would delete the moved ones, whose source is gone.
-  if (flags.move && flags.delete && (transactions.length > 1 || removals.size < ordinary)) {
-    const problem = "--move with --delete must move all keys in one transaction, and cannot";
-    throw new CommandError(`${problem}: copy with --delete, then move without it`, EXIT.failed);
+  if (flags.move && flags.delete) {
+    for (const [name, source] of sources) {
+      if (skipReasonOf(source) !== null || !isSpared(name)) continue;
+      throw refusal(prefix + name, "has a lease, so --move with --delete cannot move all keys");
+    }
+    if (transactions.length > 1 || removals.size < ordinary) {
+      const problem = "--move with --delete must move all keys in one transaction, and cannot";
+      throw new CommandError(`${problem}: copy with --delete, then move without it`, EXIT.failed);
+    }
   }
   const steps = [...writes, ...removals.values(), ...skipsOf(sources), ...skipsOf(targets)];
   const isPartial = steps.some(({ key, reason }) => {

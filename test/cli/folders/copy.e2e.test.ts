@@ -197,6 +197,15 @@ test("a move with --delete is not divided, as a rerun would delete the moved key
   expect([code, await revisionOf(cli)]).toEqual([3, before]);
 });
 
+test("a move with --delete names the target key that is in its way", async () => {
+  const { to, copy, both } = await prefixes({ a: "1", b: "2" });
+  await post(cli, "/v1/leases", { id: 78, ttl: 600 });
+  await cli.call(["put", `${to}b`, "old", "--lease", "78"]);
+  const { code, stderr } = await copy("--move", "--delete");
+  expect([code, stderr]).toEqual([3, expect.stringContaining(`${to}b has a lease`)]);
+  expect(await both()).toEqual([{ a: "1", b: "2" }, { b: "old" }]);
+});
+
 test("large values are moved with --no-atomic", async () => {
   const { from, copy, both } = await prefixes({});
   const source = many(5, "v".repeat(1_500_000));
