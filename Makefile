@@ -157,6 +157,8 @@ sim-liveness: $(stamp) ## Simulate a healthy majority beside lasting faults: mak
 		--from $(or $(FROM),1) --jobs $(or $(JOBS),1)
 	@node_modules/.bin/node test/verify/sim/main.ts --base load- --seeds $$((($(or $(SEEDS),2000) + 3) / 4)) \
 		--from $(or $(FROM),1) --jobs $(or $(JOBS),1)
+	@node_modules/.bin/node test/verify/sim/main.ts --base causes- --seeds $$((($(or $(SEEDS),2000) + 7) / 8)) \
+		--from $(or $(FROM),1) --jobs $(or $(JOBS),1)
 
 sim-archive: $(stamp) ## Simulate backups and the log archive: make sim-archive SEEDS=500 JOBS=2
 	@node_modules/.bin/node test/verify/sim/archive-main.ts --seeds $(or $(SEEDS),500) \

@@ -18,6 +18,8 @@ export interface Write {
   readonly sentAt: number;
   /** Null until the write has ended. */
   isStored: boolean | null;
+  /** False for a write that may fail even in a healthy cluster. */
+  readonly isUsual: boolean;
 }
 
 const GIB = 2 ** 30;
@@ -61,8 +63,9 @@ export class LinkCluster extends ReliableCluster {
     for (const { id } of nodes) this.links.shapes.set(id, shape);
   }
 
-  write(node: SimNode, bytes: number, { onEnd = () => {}, timeoutMs = TIMEOUT_MS } = {}): void {
-    const write: Write = { sentAt: this.events.now, isStored: null };
+  write(node: SimNode, bytes: number, options = {}): Write {
+    const { onEnd = () => {}, timeoutMs = TIMEOUT_MS, isUsual = true } = options;
+    const write: Write = { sentAt: this.events.now, isStored: null, isUsual };
     this.writes.push(write);
     const value = new Uint8Array(bytes);
     const put = { type: "put", key: "key", value, conditions: [], returnPrevious: false };
@@ -77,12 +80,13 @@ export class LinkCluster extends ReliableCluster {
       .write(put, this.call(timeoutMs))
       .then(({ ok }) => (write.isStored = ok), onError)
       .then(onEnd);
+    return write;
   }
 
   /** Writes at a fixed rate, at these nodes in turn. */
-  writeEvery(intervalMs: number, bytes: number, nodes: readonly SimNode[]): void {
+  writeEvery(intervalMs: number, bytes: number, nodes: readonly SimNode[], timeoutMs = TIMEOUT_MS) {
     const next = (count: number) => {
-      this.write(nodes[count % nodes.length], bytes);
+      this.write(nodes[count % nodes.length], bytes, { timeoutMs });
       this.events.after(intervalMs, () => next(count + 1));
     };
     next(0);

@@ -2,6 +2,7 @@
 import { assert } from "../../../src/lib/assert.ts";
 import { Prng } from "../../support/prng.ts";
 import type { SimResult } from "./cluster.ts";
+import { COMBINED_RULES } from "./combined-rules.ts";
 import { LinkCluster } from "./link-cluster.ts";
 import { burstOnFastLeader, burstsAmongEquals } from "./burst-rules.ts";
 import { BYTES_PER_MS_AND_MBIT, FAST, type LinkShape } from "./links.ts";
@@ -30,6 +31,7 @@ const LOAD_RULES = [
 /** Returns null if the seed belongs to another mode of the simulator. */
 export function linkRulesOf(seed: string): typeof LINK_RULES | null {
   if (seed.startsWith("links-")) return LINK_RULES;
+  if (seed.startsWith("causes-")) return COMBINED_RULES;
   return /^load-|^(?!liveness).*[2468]7$/.test(seed) ? LOAD_RULES : null;
 }
 

@@ -33,6 +33,8 @@ export class ReliableCluster {
   readonly nodes: readonly SimNode[];
   readonly network: SimNetwork;
   readonly errors: unknown[] = [];
+  /** The members that report a nearly full disk. */
+  readonly lowDisks = new Set<NodeId>();
   trace: (line: string) => void = () => {};
 
   /** `given` replaces options of the simulator, and `limits` those of the service. */
@@ -43,7 +45,7 @@ export class ReliableCluster {
     const options = { ...drawOptions(new Prng(`${seed}/options`)), ...RELIABLE, nodes, ...given };
     const network = new SimNetwork(events, new Prng(`${seed}/network`), { options });
     this.network = network;
-    const capacity = () => NO_QUOTA;
+    const capacity = ({ raft }) => ({ ...NO_QUOTA, isDiskLow: this.lowDisks.has(raft.core.id) });
     const { electionMs } = raftOptions(options);
     const services = new SimServices({ events, network, electionMs, capacity, limits });
     this.services = services;

@@ -1,0 +1,108 @@
+/** Invariants I14, I18 and I19 while two or three causes of trouble act together. */
+import { assert } from "../../../src/lib/assert.ts";
+import { bursts, distantMembers, impatientClients, manyLocks } from "./causes.ts";
+import type { LinkCluster } from "./link-cluster.ts";
+import { BYTES_PER_MS_AND_MBIT, FAST } from "./links.ts";
+import { TIMEOUT_MS } from "./reliable-cluster.ts";
+import { leaderOf } from "./sim-node.ts";
+
+type StartCluster = () => Promise<LinkCluster>;
+
+const RECOVERY_MS = 30_000;
+const SETTLED_MS = 20_000;
+/** A write needs a few round trips. */
+const RESUME_MS = 500;
+
+export const COMBINED_RULES = [healthyMajority, noHandicap, healthyMajority, failover];
+
+function drawCauses(cluster: LinkCluster, all: readonly string[], counts: number[]): Set<string> {
+  const count = cluster.random.pick(counts);
+  const causes = new Set<string>();
+  while (causes.size < count) causes.add(cluster.random.pick(all));
+  cluster.trace(`causes: ${[...causes].join(", ")}`);
+  return causes;
+}
+
+async function runChecking(cluster: LinkCluster, ms: number, check: () => void): Promise<void> {
+  for (const end = cluster.events.now + ms; cluster.events.now < end; check())
+    await cluster.runFor(100);
+}
+
+/** A cluster without a handicap has no election and keeps its locks, whatever its clients do. */
+async function noHandicap(start: StartCluster): Promise<LinkCluster> {
+  const cluster = await start();
+  const { nodes, leader, random } = cluster;
+  const causes = drawCauses(cluster, ["distance", "bursts", "short timeouts", "locks"], [2, 3]);
+  const followers = nodes.filter((node) => node !== leader);
+  const checkLocks = causes.has("locks") ? await manyLocks(cluster, nodes, 100) : () => {};
+  if (causes.has("distance")) distantMembers(cluster);
+  const timeoutMs = causes.has("short timeouts") ? 300 : TIMEOUT_MS;
+  if (causes.has("bursts")) bursts(cluster, random.pick([followers, nodes]), timeoutMs);
+  if (causes.has("short timeouts")) impatientClients(cluster, nodes);
+  await runChecking(cluster, 15_000, checkLocks);
+  assert(cluster.electedAt.length === 0, "clients caused an election in a healthy cluster");
+  return cluster;
+}
+
+/**
+ * The leader's uplink is too slow for the usual writes, and a majority has fast links. Whatever
+ * else is wrong, those writes succeed again within 30 s, the elections end, and locks are kept.
+ */
+async function healthyMajority(start: StartCluster): Promise<LinkCluster> {
+  const cluster = await start();
+  const { nodes, leader, random, events, writes } = cluster;
+  const all = ["slow disk", "low disk", "distance", "bursts", "short timeouts", "locks"];
+  const causes = drawCauses(cluster, nodes.length > 3 ? [...all, "failover"] : all, [1, 2]);
+  const others = nodes.filter((node) => node !== leader);
+  const [second, ...rest] = others;
+  const clients = causes.has("failover") ? rest : others;
+  const count = 400 / others.length;
+  const checkLocks = causes.has("locks") ? await manyLocks(cluster, clients, count) : () => {};
+  // The nearest member acknowledges first, so it looks like the best successor.
+  cluster.shape(rest, { ...FAST, delayMs: 10 });
+  if (causes.has("low disk")) cluster.lowDisks.add(second.id);
+  await cluster.runFor(2_000);
+  cluster.shape([leader], { ...FAST, upMbits: 1 });
+  if (causes.has("distance")) distantMembers(cluster);
+  if (causes.has("slow disk")) random.pick([leader, second]).diskFaults.extraSyncMs = () => 300;
+  if (causes.has("bursts")) bursts(cluster, [random.pick(clients)], TIMEOUT_MS);
+  if (causes.has("failover")) events.after(random.between(0, 15_000), () => second.stop("power"));
+  const bytesPerMs = (3 * BYTES_PER_MS_AND_MBIT) / others.length;
+  const timeoutMs = causes.has("short timeouts") ? 800 : TIMEOUT_MS;
+  cluster.writeEvery(20_000 / bytesPerMs, 20_000, clients, timeoutMs);
+  const onsetAt = events.now;
+  await runChecking(cluster, RECOVERY_MS + SETTLED_MS, checkLocks);
+  const failed = writes.filter(({ isStored, isUsual }) => isUsual && isStored === false);
+  const failingMs = (failed.at(-1)?.sentAt ?? 0) - (failed[0]?.sentAt ?? 0);
+  assert(failingMs < RECOVERY_MS, "writes fail for 30 s beside a healthy majority");
+  const electedAt = cluster.electedAt.map((at) => at - onsetAt);
+  const isSettled = electedAt.length <= 3 && electedAt.every((at) => at < RECOVERY_MS);
+  assert(isSettled, `the elections did not end: ${electedAt.join(", ")} ms`);
+  return cluster;
+}
+
+/** Writes resume when a new leader has committed its first entry, and locks are kept. */
+async function failover(start: StartCluster): Promise<LinkCluster> {
+  const cluster = await start();
+  const { nodes, leader, random, events } = cluster;
+  const causes = drawCauses(cluster, ["large write", "short timeouts", "locks"], [1, 2]);
+  const others = nodes.filter((node) => node !== leader);
+  const checkLocks = causes.has("locks") ? await manyLocks(cluster, others, 100) : () => {};
+  await cluster.runFor(random.between(0, 3_000));
+  leader.pause(60_000, false);
+  const node = random.pick(others);
+  if (causes.has("large write")) cluster.write(node, 100_000);
+  if (causes.has("short timeouts")) impatientClients(cluster, [node]);
+  const hasCommitted = () => {
+    const core = leaderOf(others)?.life.raft.core;
+    return core !== undefined && core.log.termAt(core.log.committed) === core.term;
+  };
+  await cluster.runUntil("the first commit of a new leader", 2 * TIMEOUT_MS, hasCommitted);
+  const committedAt = events.now;
+  const write = cluster.write(node, 10);
+  await cluster.runUntil("a write ends", 2 * TIMEOUT_MS, () => write.isStored !== null);
+  const waitedMs = events.now - committedAt;
+  assert(write.isStored && waitedMs < RESUME_MS, `a write took ${waitedMs} ms after a failover`);
+  await runChecking(cluster, 10_000, checkLocks);
+  return cluster;
+}
