@@ -51,8 +51,12 @@ export function peerHandlers(parts: NodeComponents, target: PeerTarget): PeerHan
       return target.isRunning() ? acceptRead(node, from, request) : refused();
     },
 
-    async renew(_sender, renewals) {
-      return target.isRunning() ? service.renewalRelay.accept(renewals) : renewals.map(() => null);
+    // A node that is still starting knows no leader, and so refuses these.
+    renew: (_sender, renewals) => service.renewer.accept(renewals),
+
+    async relayRenewals(_sender, renewals) {
+      if (!target.isRunning()) return renewals.map(() => null);
+      return service.renewer.acceptRelayed(renewals);
     },
 
     commitIndex: () => node.status().committed,

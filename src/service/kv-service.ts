@@ -26,7 +26,7 @@ import { startCompaction, whenPurged } from "./compaction.ts";
 import { ConsistencyCheck } from "./cluster/consistency-check.ts";
 import { ReadBarrier, type ReadBarrierDeps } from "./cluster/read-barrier.ts";
 import { ReadProbe } from "./cluster/read-probe.ts";
-import { RenewalRelay, type RenewalRelayDeps } from "./renewal-relay.ts";
+import { Renewer, type RenewerDeps } from "./renewals/renewer.ts";
 import { SharedRead } from "./cluster/shared-read.ts";
 import { readIndexCalls } from "./cluster/leader-calls.ts";
 import { LagMonitor, type LagMonitorDeps } from "./cluster/lag-monitor.ts";
@@ -46,7 +46,6 @@ import { behindError, watchRefused } from "./refusals.ts";
 import type { StoreTotals } from "./cluster/self-report.ts";
 import { type Check, serviceChecks } from "./health.ts";
 import { History } from "./history.ts";
-import { renewLease, type RenewLeaseDeps } from "./renew-lease.ts";
 import { RequestRateLimit } from "./request-rate-limit.ts";
 import { Space } from "./space.ts";
 import { Top } from "./top.ts";
@@ -71,7 +70,7 @@ export interface KvServiceDeps extends Addresses, Pick<MemberSettingsDeps, "shar
   readonly node: ServedNode;
   readonly store: KvStore;
   readonly calls: Pick<PeerCalls, "forward" | "readIndex" | "members" | "catchUp" | "traffic"> &
-    RenewalRelayDeps["calls"] &
+    RenewerDeps["calls"] &
     LagMonitorDeps["calls"] &
     MemberSettingsDeps["calls"];
   /** Tracks the current leader. The node's `onChange` must update it. */
@@ -89,6 +88,8 @@ export interface KvServiceDeps extends Addresses, Pick<MemberSettingsDeps, "shar
   readonly signedTokens: SignedTokens | null;
   /** Returns the newest format that a member can read, or null if it has never responded. */
   readonly formatOf: (id: NodeId) => number | null;
+  /** False if the member runs the previous release, or has not responded yet. */
+  readonly isCurrentRelease: (id: NodeId) => boolean;
   /** The ids that this node stores if it leads a new cluster. */
   readonly clusterIds?: ClusterIds;
   /** Returns the wall-clock time in Unix milliseconds. If omitted, revisions have no times. */
@@ -144,7 +145,7 @@ export class KvService {
   readonly leaderLoss: LeaderLoss;
   readonly lag: LagMonitor;
   readonly readProbe: ReadProbe;
-  readonly renewalRelay: RenewalRelay;
+  readonly renewer: Renewer;
   readonly sharedRead: SharedRead;
   readonly load = new ClientRequestStats();
   readonly traffic: Traffic;
@@ -156,7 +157,6 @@ export class KvService {
   readonly #readBarrier: ReadBarrier;
   readonly #writing: WriteCommandDeps;
   readonly #quota: QuotaManager;
-  readonly #renewing: RenewLeaseDeps;
   #isCaughtUp = false;
   readonly #caughtUpCallbacks: (() => void)[] = [];
 
@@ -195,11 +195,14 @@ export class KvService {
     const shared = { ...deps, readBarrier, permissions, writer, scheduler, sessionMs };
     this.reads = new Reads(shared);
     this.history = new History({ ...deps, reads: this.reads });
-    const relay = new RenewalRelay({ ...lane, permissions, service: this });
-    this.renewalRelay = relay;
-    const renewing = { ...shared, relay, renewals: new Renewals({ writer, clock }) };
-    this.#renewing = renewing;
-    this.locks = new Locks({ ...renewing, lag });
+    const renewer = (this.renewer = new Renewer({
+      ...shared,
+      guard,
+      callTimeoutMs,
+      renewals: new Renewals({ writer, clock }),
+      renewLock: (target, call) => this.locks.renewHere(target, call),
+    }));
+    this.locks = new Locks({ ...shared, renewer, lag });
     this.members = new Members({ ...deps, callTimeoutMs, readBarrier, permissions });
     this.backups = new Backups(shared);
     this.top = new Top(shared);
@@ -321,7 +324,7 @@ export class KvService {
 
   /** Renews a lease. Resolves to null if the lease does not exist. */
   renew(id: LeaseId, call: Call): Promise<Lease | null> {
-    return renewLease(this.#renewing, id, call);
+    return this.renewer.renewLease(id, call);
   }
 
   /**

@@ -32,7 +32,7 @@ interface PendingRenewal {
   readonly stopTimer: () => void;
 }
 
-/** Renewals that clients send to this node. A renewal is confirmed when it is committed. */
+/** Writes the renewals of leases to the log. A renewal is confirmed when it is committed. */
 export class Renewals {
   readonly #deps: RenewalsDeps;
   #waiting: PendingRenewal[] = [];

@@ -32,7 +32,6 @@ import type { ReadCall } from "../../src/net/request/call.ts";
 import { type NodeDisk, openNodeDisk } from "../../src/core/storage/disk.nodejs.ts";
 import type { StorageError } from "../../src/core/storage/storage-error.ts";
 import type { ForwardReply, MembershipRequest } from "../../src/net/peer/wire/call-schemas.ts";
-import type { RelayedRenewal } from "../../src/net/peer/wire/renewal-schemas.ts";
 import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
 import { baseFormatRaiser } from "../../src/service/cluster/format-upgrade.ts";
 import { sharedSettingsFor } from "../support/shared-settings.ts";
@@ -78,6 +77,8 @@ export interface LabOptions {
   readonly segmentBytes?: number;
   /** Leaves the cluster in format 1, as a leader of 0.12.0 does while a member is down. */
   readonly keepsOldFormat?: boolean;
+  /** Each node treats the others as nodes of the previous release. */
+  readonly isMixed?: boolean;
   /** Each node's capacity. Unlimited by default. */
   readonly capacityOf?: (id: NodeId) => Quota;
 }
@@ -234,6 +235,7 @@ export class Lab {
       capacity,
       sharedSettings: () => sharedSettingsFor(capacity().bytes),
       formatOf: () => FORMAT,
+      isCurrentRelease: () => !this.#options.isMixed,
       node,
       store,
       calls,
@@ -333,10 +335,16 @@ export class Lab {
           () => this.get(to).service.catchUpForPeer(),
           () => Promise.resolve(),
         ),
-      renew: (to: NodeId, renewals: readonly RelayedRenewal[]) =>
+      renew: (to: NodeId, renewals) =>
         ask(
           { type: "renew", to, proposals: 0 },
-          () => this.get(to).service.renewalRelay.accept(renewals),
+          () => this.get(to).service.renewer.accept(renewals),
+          () => Promise.resolve(),
+        ),
+      relayRenewals: (to: NodeId, renewals) =>
+        ask(
+          { type: "renew", to, proposals: 0 },
+          () => this.get(to).service.renewer.acceptRelayed(renewals),
           () => Promise.resolve(),
         ),
       traffic: (to: NodeId, by: "prefix" | "client") =>

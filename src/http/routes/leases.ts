@@ -166,6 +166,7 @@ function serializeLease({ clusterTime }: KvService, { id, ttlMs, deadline }: Lea
   return {
     id: serializeLeaseId(id),
     ttl_ms: ttlMs,
-    deadline_ms: Math.max(0, deadline - clusterTime),
+    // A follower's cluster time may be earlier than a renewal that the leader has just confirmed.
+    deadline_ms: Math.min(Math.max(0, deadline - clusterTime), ttlMs),
   };
 }

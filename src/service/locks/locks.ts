@@ -5,12 +5,13 @@
  * holder.
  */
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
-import type { RenewalRelay } from "../renewal-relay.ts";
+import { AGAIN, ENDED, type LockTarget } from "../renewals/local-renewals.ts";
+import type { Renewer } from "../renewals/renewer.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
-import type { Compare } from "../../core/kv/commands/compare.ts";
-import type { KeyValue, LeaseId } from "../../core/kv/mvcc/version.ts";
+import type { KeyValue } from "../../core/kv/mvcc/version.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import type { Scheduler } from "../../lib/scheduler.ts";
+import type { RenewalReply } from "../../net/peer/wire/renewal-schemas.ts";
 import type { Call } from "../../net/request/call.ts";
 import { ServiceError } from "../../net/request/errors.ts";
 import { workingMemoryBytes } from "../../net/request/limits.ts";
@@ -45,7 +46,7 @@ export interface LocksDeps extends LockWriterDeps, WaiterLeasesDeps {
   readonly lag: AcquisitionDeps["lag"];
   readonly scheduler: Scheduler;
   readonly readBarrier: ReadBarrier;
-  readonly relay: Pick<RenewalRelay, "renew">;
+  readonly renewer: Pick<Renewer, "renew" | "renewLease">;
 }
 
 /** A lock that is held. */
@@ -137,43 +138,26 @@ export class Locks {
   }
 
   /** Renews the lock. Rejects with LOCK_HELD if it is not held with this token. */
-  async renew(holding: LockToken, ttlMs: number, call: Call): Promise<HeldLock> {
-    const { readBarrier, relay } = this.#deps;
-    const { name, token } = holding;
-    await readBarrier.checkForwarding(call);
-    const writer = new LockWriter(this.#deps, call);
-    const renewed = await relay.renew({
-      target: { type: "lock", name, token, ttlMs },
-      call,
-      caughtUp: readBarrier.waitForReadIndex(writer.deadline()),
-      renewHere: async (stopRelaying) => {
-        const held = this.#find(holding, writer);
-        if (held === null) return null;
-        const put = putLockKey(held.key, held.value, { kind: "ttl", ttlMs });
-        const putIf = async (compare: Compare): Promise<boolean> =>
-          (await writer.guarded(compare, put)) !== null;
-        // If the leader responds first, this put can arrive after the client's next renewal. It
-        // must not replace the TTL of that renewal.
-        const isRenewed =
-          (await putIf(keyCompare(held.key, "modRevision", held.modRevision))) ||
-          (stopRelaying() && (await putIf(compareSameCreateRevision(held))));
-        return isRenewed ? { type: "lock", ...lockOf(held) } : null;
-      },
-    });
+  async renew({ name, token }: LockToken, ttlMs: number, call: Call): Promise<HeldLock> {
+    const renewed = await this.#deps.renewer.renew({ type: "lock", name, token, ttlMs }, call);
     if (renewed === null) throw notHeld(name);
     return { key: renewed.key as Key, token, owner: renewed.owner };
   }
 
-  /** Returns the held lock if a renewal of its own lease gives it this TTL, and otherwise null. */
-  async findRenewable(
-    wanted: LockToken & { readonly ttlMs: number },
-    call: Call,
-  ): Promise<(HeldLock & { readonly lease: LeaseId }) | null> {
-    await this.#deps.readBarrier.waitLinearizable(call);
-    const held = this.#find(wanted, new LockWriter(this.#deps, call));
-    const lease = held && this.#waiterLeases.of(held);
-    if (held === null || lease?.isTtlLease !== true || lease.ttlMs !== wanted.ttlMs) return null;
-    return { ...lockOf(held), lease: lease.id };
+  /**
+   * Writes a renewal. This node must have caught up. The put needs an unchanged key, so it cannot
+   * replace the TTL of a later renewal if it is late.
+   */
+  async renewHere(target: LockTarget, call: Call): Promise<RenewalReply> {
+    const { ttlMs, keepsTtl = false } = target;
+    const writer = new LockWriter(this.#deps, call);
+    const held = this.#find(target, writer);
+    if (held === null) return ENDED;
+    if (keepsTtl && this.#waiterLeases.of(held)?.ttlMs !== ttlMs) return AGAIN;
+    const isUnchanged = keyCompare(held.key, "modRevision", held.modRevision);
+    const put = putLockKey(held.key, held.value, { kind: "ttl", ttlMs });
+    const revision = await writer.guarded(isUnchanged, put);
+    return revision === null ? AGAIN : { type: "lock", ...lockOf(held) };
   }
 
   /**

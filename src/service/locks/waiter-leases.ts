@@ -6,12 +6,13 @@ import type { Lease } from "../../core/kv/leases.ts";
 import type { KeyValue } from "../../core/kv/mvcc/version.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
+import { internalCall } from "../../net/request/call.ts";
 import { ServiceError } from "../../net/request/errors.ts";
-import type { Renewals } from "../leases.ts";
+import type { Renewer } from "../renewals/renewer.ts";
 
 export interface WaiterLeasesDeps {
   readonly store: Pick<KvStore, "leases" | "guard">;
-  readonly renewals: Pick<Renewals, "renew">;
+  readonly renewer: Pick<Renewer, "renewLease">;
   readonly clock: Clock;
   readonly limits: { readonly electionMs: number };
 }
@@ -55,13 +56,13 @@ export class WaiterLeases {
    * wakes no watcher. The returned function stops renewing, and returns the next due time.
    */
   keepAlive(lease: Lease, firstAt: Millis): () => Millis {
-    const { clock, renewals, store } = this.#deps;
+    const { clock, renewer, store } = this.#deps;
     let nextAt = firstAt;
     const renew = () => {
       nextAt = (clock.now() + this.intervalMs(lease)) as Millis;
       stopTimer = clock.after(this.intervalMs(lease), renew);
-      renewals
-        .renew(lease.id, (clock.now() + lease.ttlMs) as Millis)
+      renewer
+        .renewLease(lease.id, internalCall(lease.ttlMs, clock))
         .catch(ignoreServiceError)
         .catch(store.guard.reporter("the renewal of a lock waiter"));
     };

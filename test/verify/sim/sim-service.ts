@@ -60,6 +60,8 @@ const RETENTION = { ageMs: 2_000, bytesMax: 2_000 };
 export class SimServices {
   /** Set when a promise may have settled since the simulator last cleared this flag. */
   hasSettled = false;
+  /** If set, each node treats the others as nodes of the previous release. */
+  isMixed = false;
   /** Reports of divergence. No simulated state diverges, so each is a false positive. */
   private readonly divergenceReports: string[] = [];
   private staleRead: string | null = null;
@@ -102,6 +104,7 @@ export class SimServices {
       capacity: () => this.deps.capacity(life),
       sharedSettings: () => sharedSettingsFor(this.deps.capacity(life).bytes),
       formatOf: () => FORMAT,
+      isCurrentRelease: () => !this.isMixed,
       wallClock: this.deps.wallClock && (() => this.deps.wallClock(node)),
       audit: null,
       signedTokens: null,
@@ -229,8 +232,10 @@ export class SimServices {
       commitIndex: (peer, _request, timeoutMs) =>
         call(peer, timeoutMs, async (asked) => asked.status().committed),
       renew: (peer, renewals, timeoutMs) =>
+        call(peer, timeoutMs, () => this.serviceOf(this.nodes.get(peer)).renewer.accept(renewals)),
+      relayRenewals: (peer, renewals, timeoutMs) =>
         call(peer, timeoutMs, () =>
-          this.serviceOf(this.nodes.get(peer)).renewalRelay.accept(renewals),
+          this.serviceOf(this.nodes.get(peer)).renewer.acceptRelayed(renewals),
         ),
       catchUp: () => Promise.reject(new Error("simulated clients never change permissions")),
       digest: (peer, request, timeoutMs) =>

@@ -213,6 +213,11 @@ export class HttpTransport {
     return this.#peers.get(peer)?.link.format ?? null;
   }
 
+  /** False if the peer runs another release, or has not responded to a request for a stream. */
+  isCurrentRelease(peer: NodeId): boolean {
+    return this.#peers.get(peer)?.link.release === "current";
+  }
+
   /** Whether a peer was last seen with a release that cannot share the cluster. */
   get hasOlderPeer(): boolean {
     return [...this.#peers.values()].some(({ link }) => link.release === "older");

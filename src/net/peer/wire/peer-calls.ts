@@ -11,7 +11,7 @@ import {
   SNAPSHOT_CHUNK_BYTES_MAX,
   STREAM_PATH,
 } from "./protocol.ts";
-import { renewalReply, renewalRequest } from "./renewal-schemas.ts";
+import * as renewals from "./renewal-schemas.ts";
 import { reportReply } from "./report-codec.ts";
 import { copiedBytes, type ChecksummedCodec, checksummed, index, text, tuple } from "./wire.ts";
 
@@ -48,6 +48,8 @@ export interface PeerCall<Request = unknown, Reply = unknown> {
 
 /** A smaller write may be the delete of a lock's key, which can release the lock if it is late. */
 const SMALL_WRITE_BYTES = 16 * KIB;
+/** Includes a user and a lock's name for each renewal. */
+const RENEWALS_BYTES_MAX = 4_096 * KIB;
 
 const call = <Request, Reply>(declared: PeerCall<Request, Reply>) => declared;
 const nothing = checksummed(schemas.emptyBody);
@@ -179,15 +181,31 @@ export const PEER_CALLS = {
   }),
   /** Asks the leader to renew leases and locks. */
   renew: call({
+    path: "/raft/v1/renewals",
+    bytesMax: RENEWALS_BYTES_MAX,
+    frame: 4,
+    request: checksummed(renewals.renewalRequests),
+    reply: checksummed(renewals.renewalReplies),
+    fits: (requests, replies) => fitsRenewals(requests, replies),
+  }),
+  /** Takes the place of `renew` if one of the two nodes runs the previous release. */
+  relayRenewals: call({
     path: "/raft/v1/renew",
-    bytesMax: 4_096 * KIB, // Includes a user and a lock's name for each renewal.
-    request: checksummed(renewalRequest),
-    reply: checksummed(renewalReply),
-    fits: (request, reply) =>
-      reply.length === request.length &&
-      reply.every((renewed, at) => renewed === null || renewed.type === request[at]?.target.type),
+    bytesMax: RENEWALS_BYTES_MAX,
+    request: checksummed(renewals.relayedRenewals),
+    reply: checksummed(renewals.relayedReplies),
+    fits: (requests, replies) => fitsRenewals(requests, replies),
   }),
 } as const;
+
+function fitsRenewals(
+  requests: readonly Pick<renewals.Renewal, "target">[],
+  replies: readonly (renewals.RenewalReply | null)[],
+): boolean {
+  const fits = (reply: renewals.RenewalReply | null, at: number): boolean =>
+    (reply?.type !== "lease" && reply?.type !== "lock") || reply.type === requests[at]?.target.type;
+  return replies.length === requests.length && replies.every(fits);
+}
 
 export type CallName = keyof typeof PEER_CALLS;
 type RequestOf<Name extends CallName> = ValueOf<(typeof PEER_CALLS)[Name]["request"]>;

@@ -1,11 +1,13 @@
-/** The call with which a member that is behind has the leader renew leases and locks. */
+/** The calls with which a follower has the leader renew leases and locks. */
+import type { AuthInfo } from "../../../core/kv/auth/users.ts";
 import { byteStringToText, textToByteString } from "../../../lib/buffer.nodejs.ts";
 import { byteString, byteStringToBytes } from "../../../lib/bytes.ts";
 import { checked, mapped, type ValueOf } from "../../../lib/codec.ts";
+import { type ErrorCode, isErrorCode } from "../../request/errors.ts";
 import { FORWARD_COUNT_MAX } from "./protocol.ts";
 import * as wire from "./wire.ts";
 
-const { bool, fields, list, nullable, tuple, uint, variants } = wire;
+const { bool, either, fields, list, nullable, oneOf, term, tuple, uint, variants } = wire;
 
 const bytesAsString = mapped(wire.sharedBytes, byteStringToBytes, (bytes): string =>
   byteString(bytes),
@@ -18,27 +20,48 @@ const leaseId = checked(
   (digits) => /^\d{1,20}$/.test(digits) && BigInt(digits) < 2n ** 64n,
   "not the id of a lease",
 );
-const author = tuple(
-  fields({ user: bytesAsString, authRevision: uint, token: nullable(bytesAsString) }),
+const user = mapped(
+  tuple(fields({ user: bytesAsString, authRevision: uint, token: nullable(bytesAsString) })),
+  (info: AuthInfo) => ({ ...info, token: info.token ?? null }),
+  ({ token, ...info }): AuthInfo => (token === null ? info : { ...info, token }),
 );
-const renewalTarget = variants({
-  lease: fields({ id: leaseId }),
-  lock: fields({ name: text, token: uint, ttlMs: uint }),
-});
-const relayedRenewal = tuple(
-  fields({ author: nullable(author), client: text, target: tuple(renewalTarget) }),
-);
-const renewed = tuple(
+const author = tuple(either(nullable(user), oneOf(["node"]), (value) => value === "node"));
+const target = tuple(
   variants({
-    lease: fields({ ttlMs: uint, deadline: uint, isTtlLease: bool }),
-    lock: fields({ key: bytesAsString, owner: text }),
+    lease: fields({ id: leaseId }),
+    lock: fields({ name: text, token: uint, ttlMs: uint }),
   }),
 );
+const errorCode = checked(wire.text, isErrorCode, "not an error") as wire.WireCodec<ErrorCode>;
+const successes = {
+  lease: fields({ ttlMs: uint, deadline: uint, isTtlLease: bool }),
+  lock: fields({ key: bytesAsString, owner: text }),
+};
 
-export const renewalRequest = list(relayedRenewal, FORWARD_COUNT_MAX);
+const request = tuple(fields({ term, timeoutMs: uint, author, client: text, target }));
+const reply = tuple(
+  variants({
+    ...successes,
+    /** The lease does not exist, or the lock is not held with this token. */
+    ended: fields({}),
+    /** The renewal was not applied, and should be sent again. */
+    again: fields({}),
+    failed: fields({ code: errorCode, message: text, retryable: bool }),
+  }),
+);
+export const renewalRequests = list(request, FORWARD_COUNT_MAX);
+export const renewalReplies = list(reply, FORWARD_COUNT_MAX);
+
+const relayedRenewal = tuple(fields({ author: nullable(user), client: text, target }));
+const renewed = tuple(variants(successes));
+export const relayedRenewals = list(relayedRenewal, FORWARD_COUNT_MAX);
 /** Null stands for a renewal that failed, for any reason. */
-export const renewalReply = list(nullable(renewed), FORWARD_COUNT_MAX);
+export const relayedReplies = list(nullable(renewed), FORWARD_COUNT_MAX);
 
-export type RenewalTarget = ValueOf<typeof renewalTarget>;
+export type RenewalTarget = ValueOf<typeof target>;
+export type RenewalRequest = ValueOf<typeof request>;
+/** Only the leader of `term` may perform it. */
+export type Renewal = Omit<RenewalRequest, "timeoutMs">;
+export type RenewalReply = ValueOf<typeof reply>;
 export type RelayedRenewal = ValueOf<typeof relayedRenewal>;
 export type Renewed = ValueOf<typeof renewed>;

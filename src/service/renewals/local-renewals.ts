@@ -1,0 +1,66 @@
+/** Checks a renewal against this node's state, and writes it to the log. */
+import { leaseKeyRequirements } from "../../core/kv/auth/authorize.ts";
+import type { KvStore } from "../../core/kv/store.ts";
+import { uint64Of } from "../../lib/bytes.ts";
+import type { Millis } from "../../lib/clock.ts";
+import type { Renewal, RenewalReply } from "../../net/peer/wire/renewal-schemas.ts";
+import type { Call } from "../../net/request/call.ts";
+import { asServiceError } from "../../net/request/errors.ts";
+import type { Permissions } from "../auth/permissions.ts";
+import type { LeaderWatch } from "../cluster/leader-watch.ts";
+import type { ReadBarrier } from "../cluster/read-barrier.ts";
+import type { Traffic } from "../cluster/traffic.ts";
+import type { Renewals } from "../leases.ts";
+
+export type LockTarget = Extract<Renewal["target"], { readonly type: "lock" }> & {
+  /** Whether the renewal is refused unless the lock already has this TTL. */
+  readonly keepsTtl?: boolean;
+};
+
+export interface LocalRenewalsDeps {
+  readonly store: KvStore;
+  readonly leaders: LeaderWatch;
+  readonly readBarrier: Pick<ReadBarrier, "waitForReadIndex">;
+  readonly permissions: Pick<Permissions, "authorize">;
+  readonly traffic: Pick<Traffic, "onWrite">;
+  readonly renewals: Pick<Renewals, "renew">;
+  readonly renewLock: (target: LockTarget, call: Call) => Promise<RenewalReply>;
+}
+
+export const AGAIN: RenewalReply = { type: "again" };
+export const ENDED: RenewalReply = { type: "ended" };
+
+export class LocalRenewals {
+  readonly #deps: LocalRenewalsDeps;
+
+  constructor(deps: LocalRenewalsDeps) {
+    this.#deps = deps;
+  }
+
+  /** Renews only in the term of the request, because its sender repeats it in the next term. */
+  async renew(renewal: Renewal, deadline: Millis): Promise<RenewalReply> {
+    const { leaders, readBarrier } = this.#deps;
+    try {
+      await readBarrier.waitForReadIndex(deadline);
+      return leaders.now.term === renewal.term ? await this.#write(renewal, deadline) : AGAIN;
+    } catch (error) {
+      const { code, message, retryable, outcome } = asServiceError(error);
+      // That error would describe this node, and not the one that the client has called.
+      if (code === "MEMBER_REMOVED") return AGAIN;
+      // A renewal is safe to repeat.
+      return { type: "failed", code, message, retryable: retryable || outcome === "unknown" };
+    }
+  }
+
+  async #write({ author, client, target }: Renewal, deadline: Millis): Promise<RenewalReply> {
+    const { store, permissions, traffic, renewals, renewLock } = this.#deps;
+    const call: Call = { deadline, client, author, idempotencyKey: null, mayForward: true };
+    if (target.type === "lock") return renewLock(target, call);
+    const id = uint64Of(BigInt(target.id));
+    // Renewals from many clients share one command, which is not authorized at apply time.
+    permissions.authorize(call, "user", ...leaseKeyRequirements(store, id));
+    traffic.onWrite(call, { type: "renew", ids: [id] });
+    const lease = await renewals.renew(id, deadline);
+    return lease === null ? ENDED : { type: "lease", ...lease };
+  }
+}

@@ -1,0 +1,160 @@
+/**
+ * Renews leases and locks at the leader (docs/DESIGN-NOTES.md#renewals). The result does not depend
+ * on this node's state, so a follower that is behind keeps its clients' leases.
+ */
+import type { Lease } from "../../core/kv/leases.ts";
+import type { LeaseId } from "../../core/kv/mvcc/version.ts";
+import type { NodeId, Term } from "../../core/raft/types.ts";
+import type { Millis } from "../../lib/clock.ts";
+import type { Timeouts } from "../../lib/timeouts.ts";
+import { PeerCallError } from "../../net/peer/sending/peer-link.ts";
+import type {
+  RelayedRenewal,
+  Renewal,
+  RenewalReply,
+  RenewalRequest,
+  RenewalTarget,
+  Renewed,
+} from "../../net/peer/wire/renewal-schemas.ts";
+import type { Call } from "../../net/request/call.ts";
+import { ERROR_DEFINITIONS, ServiceError } from "../../net/request/errors.ts";
+import type { Permissions } from "../auth/permissions.ts";
+import { LeaderRequest } from "../cluster/leader-request.ts";
+import type { ReadBarrier } from "../cluster/read-barrier.ts";
+import { AGAIN, LocalRenewals, type LocalRenewalsDeps } from "./local-renewals.ts";
+import { acceptRelayedRenewal } from "./previous-release.ts";
+import { type RemoteReply, RemoteRenewals, type RemoteRenewalsDeps } from "./remote-renewals.ts";
+import { RenewalTurns } from "./renewal-turns.ts";
+
+export interface RenewerDeps extends LocalRenewalsDeps, RemoteRenewalsDeps {
+  readonly permissions: Pick<Permissions, "authorize" | "currentUserOf">;
+  readonly readBarrier: Pick<ReadBarrier, "checkForwarding" | "waitForReadIndex">;
+  readonly timeouts: Pick<Timeouts, "peerMs" | "requestMs">;
+}
+
+type RenewedOf<Target extends RenewalTarget> = Extract<Renewed, Pick<Target, "type">>;
+
+/** Promises reject with a ServiceError. */
+export class Renewer {
+  readonly #deps: RenewerDeps;
+  readonly #local: LocalRenewals;
+  readonly #remote: RemoteRenewals;
+  readonly #turns = new RenewalTurns((renewal, deadline) => this.#send(renewal, deadline));
+
+  constructor(deps: RenewerDeps) {
+    this.#deps = deps;
+    this.#local = new LocalRenewals(deps);
+    this.#remote = new RemoteRenewals(deps, this.#local);
+  }
+
+  /** Resolves to null if the lease does not exist. */
+  async renewLease(id: LeaseId, call: Call): Promise<Lease | null> {
+    const renewed = await this.renew({ type: "lease", id: String(id) }, call);
+    if (renewed === null) return null;
+    const { ttlMs, deadline, isTtlLease } = renewed;
+    return { id, ttlMs, deadline, isTtlLease };
+  }
+
+  /** Resolves to null if the lease or the lock has ended. */
+  async renew<Target extends RenewalTarget>(
+    target: Target,
+    call: Call,
+  ): Promise<RenewedOf<Target> | null> {
+    if (!call.mayForward) await this.#deps.readBarrier.checkForwarding(call);
+    const reply = await this.#askLeader(target, call);
+    if (reply.type === "failed")
+      throw new ServiceError(reply.code, reply.message, { retryable: reply.retryable });
+    return reply.type === "ended" ? null : (reply as RenewedOf<Target>);
+  }
+
+  /** Serves the call of another member. */
+  accept(requests: readonly RenewalRequest[]): Promise<readonly RenewalReply[]> {
+    const { clock, leaders } = this.#deps;
+    const renew = async (request: RenewalRequest): Promise<RenewalReply> => {
+      if (leaders.leader !== leaders.self) return AGAIN;
+      const reply = await this.#turns.submit(request, (clock.now() + request.timeoutMs) as Millis);
+      return reply instanceof PeerCallError ? AGAIN : reply;
+    };
+    return Promise.all(requests.map(renew));
+  }
+
+  /** Serves the call of a member of the previous release. */
+  acceptRelayed(renewals: readonly RelayedRenewal[]): Promise<readonly (Renewed | null)[]> {
+    const { clock, leaders, timeouts } = this.#deps;
+    const at = { term: leaders.now.term, deadline: (clock.now() + timeouts.requestMs) as Millis };
+    return Promise.all(renewals.map((renewal) => acceptRelayedRenewal(this.#local, renewal, at)));
+  }
+
+  /** Asks each new leader, until one has a result. */
+  #askLeader(target: RenewalTarget, call: Call): Promise<RenewalReply> {
+    const { leaders, permissions, timeouts } = this.#deps;
+    return new Promise((resolve, reject) => {
+      let attempts = 0;
+      /** The attempts that a leader may have applied, or may still apply. */
+      let unconfirmed = 0;
+      let unansweredTerm: Term | null = null;
+      const onReply = (reply: RemoteReply, term: Term): void => {
+        if (reply instanceof PeerCallError) {
+          if (!reply.sent || target.type === "lease") return request.retry();
+          // A late copy could undo the TTL of the client's next renewal. A new term excludes that.
+          unansweredTerm = term;
+          return request.retry(timeouts.peerMs);
+        }
+        if (reply.type === "again") return request.retry();
+        if (reply.type === "failed" && reply.retryable && unconfirmed > 0) return fail();
+        request.end();
+        resolve(reply);
+      };
+      const fail = (): void => {
+        request.end();
+        reject(unconfirmed > 0 ? notConfirmed() : notSent(leaders));
+      };
+      const send = async (): Promise<void> => {
+        const { term } = leaders.now;
+        if (term === unansweredTerm) return fail();
+        const attempt = ++attempts;
+        const author = call.author === "node" ? "node" : permissions.currentUserOf(call);
+        unconfirmed += 1;
+        const renewal: Renewal = { term, author, client: call.client, target };
+        const reply = await this.#turns.submit(renewal, call.deadline);
+        if (isNotApplied(reply)) unconfirmed -= 1;
+        if (attempt === attempts && !request.isEnded) onReply(reply, term);
+      };
+      const request = new LeaderRequest(this.#deps, call.deadline, {
+        send: () => void send().catch(reject),
+        onNewLeader: () => request.attempt(),
+        onDeadline: fail,
+        onRemoved: fail,
+        onError: reject,
+      });
+      request.attempt();
+    });
+  }
+
+  #send(renewal: Renewal, deadline: Millis): Promise<RemoteReply> {
+    const { clock, leaders } = this.#deps;
+    // A renewal that is past its deadline must not extend the lease of a client that has left.
+    if (clock.now() >= deadline || leaders.now.term !== renewal.term) return Promise.resolve(AGAIN);
+    if (leaders.leader === leaders.self) return this.#local.renew(renewal, deadline);
+    return this.#remote.renew(renewal, deadline);
+  }
+}
+
+function isNotApplied(reply: RemoteReply): boolean {
+  if (reply instanceof PeerCallError) return !reply.sent;
+  if (reply.type === "failed") return ERROR_DEFINITIONS[reply.code].outcome === "not_applied";
+  return reply.type === "again" || reply.type === "ended";
+}
+
+function notConfirmed(): ServiceError {
+  const text = "the renewal was not confirmed in time: it may have been applied";
+  return new ServiceError("COMMIT_TIMEOUT", text, { retryable: true });
+}
+
+function notSent(leaders: { readonly leader: NodeId | null; readonly isRemoved: boolean }): Error {
+  const { leader, isRemoved } = leaders;
+  if (isRemoved)
+    return new ServiceError("MEMBER_REMOVED", "this node was removed from the cluster");
+  const text = leader === null ? "no leader is known" : `the leader ${leader} cannot be reached`;
+  return new ServiceError("NO_LEADER", `${text}: the renewal was not applied`);
+}
