@@ -9,7 +9,12 @@ const HEADER = "idempotency-key";
 
 export function withIdempotencyKey(call: Call): Call {
   if (call.kind !== "write") return call;
-  return { ...call, headers: { ...call.headers, [HEADER]: randomUUID() } };
+  return { ...call, headers: { ...call.headers, ...newKeyHeader() } };
+}
+
+/** With this header, parallel attempts of one renewal share a log entry. */
+export function newKeyHeader(): Readonly<Record<string, string>> {
+  return { [HEADER]: randomUUID() };
 }
 
 /**

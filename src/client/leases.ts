@@ -7,6 +7,7 @@ import { now } from "./clock.ts";
 import { QuorateError } from "./error.ts";
 import { OPTIONS } from "./known-fields.ts";
 import { listPaginated } from "./lists.ts";
+import { newKeyHeader } from "./idempotency-key.ts";
 import { keepRenewed, guaranteedValidUntil } from "./renewal.ts";
 import { validateLeaseId } from "./values.ts";
 
@@ -58,7 +59,8 @@ export class Lease {
 
   async #renew(options: InternalCallOptions): Promise<LeaseState> {
     const startedAt = now();
-    const call = { kind: "idempotent", method: "PUT", path: pathOf(this.id) } as const;
+    const path = pathOf(this.id);
+    const call = { kind: "idempotent", method: "PUT", path, headers: newKeyHeader() } as const;
     const json = await this.#caller.call<LeaseJson>(call, inLane("upkeep", options));
     this.#startedAt = Math.max(this.#startedAt ?? startedAt, startedAt);
     return stateOf(json);

@@ -13,6 +13,7 @@ import { QuorateError } from "./error.ts";
 import { OPTIONS } from "./known-fields.ts";
 import { LinkedController } from "./linked-controller.ts";
 import { listPaginated } from "./lists.ts";
+import { newKeyHeader } from "./idempotency-key.ts";
 import { keepRenewed, type Lifetime, guaranteedValidUntil } from "./renewal.ts";
 import { keyPath, buildQueryString } from "./values.ts";
 
@@ -221,7 +222,8 @@ export function renewLock(
 ): Promise<unknown> {
   const json = { token, ttl: ttlMs / 1_000 };
   const path = keyPath("locks", name);
-  return caller.call({ kind: "idempotent", method: "PUT", path, json }, inLane("upkeep", options));
+  const call = { kind: "idempotent", method: "PUT", path, json, headers: newKeyHeader() } as const;
+  return caller.call(call, inLane("upkeep", options));
 }
 
 function lockLost(name: string, cause: unknown): QuorateError {

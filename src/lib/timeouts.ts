@@ -7,6 +7,8 @@
  */
 
 export interface Timeouts {
+  /** A link is congested if data needs longer than this to cross it and to be confirmed. */
+  readonly congestionMs: number;
   /** For a few round trips to a peer: one call, or one commit. */
   readonly peerMs: number;
   /** For a member to apply all committed entries, or to complete a leadership transfer. */
@@ -29,6 +31,7 @@ const UNIT_MIN_MS = 1_000;
 export function timeoutsFor(electionMs: number): Timeouts {
   const unitMs = Math.max(electionMs, UNIT_MIN_MS);
   return {
+    congestionMs: unitMs / 4,
     peerMs: unitMs,
     catchUpMs: 2 * unitMs,
     requestMs: Math.min(5 * unitMs, TIMEOUT_MAX_MS),

@@ -46,12 +46,7 @@ import { openPeerRegistry, recordMembership } from "./members/member-records.ts"
 import { trackDrawnId } from "./members/cluster-id.ts";
 import type { NodeComponents } from "./components.ts";
 import { createPeerTransport, type PeerEvents } from "./peer-transport.ts";
-import {
-  roleChangeMessage,
-  membershipMessage,
-  slowLeaderLogger,
-  snapshotMessage,
-} from "./status-messages.ts";
+import { roleChangeMessage, membershipMessage, snapshotMessage } from "./status-messages.ts";
 import { createGuard } from "./requests.ts";
 
 /** Raft emits these only in its turns, and the first turn runs after `openNode` has subscribed. */
@@ -94,8 +89,6 @@ export async function openNode(
       ...raftOptions(config, self.bootstrap, limits),
       // Raft calls this only in its turns, when the service exists.
       hasWaiters: (): boolean => service.hasWaiters,
-      isCongested: (peer) => transport.isCongested(peer),
-      probeBacklog: (peer) => transport.probeBacklog(peer),
       pauseMs: followCpuLimit(jobs),
     },
     random,
@@ -222,7 +215,6 @@ function sharedWithService({ requests: { scheduler }, signedTokens }: Context) {
 function observersOf(options: Context) {
   return {
     onApplied: (ms: number) => options.monitoring.applies.observe(performance.now(), ms),
-    onSlowLeader: slowLeaderLogger(options.log),
     onSnapshot: (event: SnapshotEvent) => reportSnapshotEvent(event, options),
   };
 }

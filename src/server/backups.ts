@@ -1,5 +1,4 @@
 /** Connects the backups and the log archive to a node. */
-import { asCallError } from "../net/peer/sending/peer-link.ts";
 import { type BackupSettings, backupRankOf, tickMsOf } from "../backup/writing/archive-steps.ts";
 import { Archiver } from "../backup/writing/archiver.ts";
 import type { BackupSource } from "../backup/writing/archiver-deps.ts";
@@ -40,16 +39,15 @@ export function startBackups(
 
 function backupSourceOf(parts: NodeComponents): BackupSource {
   const { self, leaders, opened, peers, service } = parts;
-  const { calls } = parts.transport;
   const isRunning = (id: NodeId): boolean =>
     id === self.id || peers.get(id)?.isResponding !== false;
   const origin = readOrigin(parts.disk);
   const peerIds = (): NodeId[] => peers.members.map(({ id }) => id);
   async function reportsOf(ids: readonly NodeId[]): Promise<NodeReport[]> {
     const replies = await Promise.all(
-      ids.map((id) => calls.report(id, null, service.timeouts.peerMs).catch(asCallError)),
+      ids.map((id) => service.reports.fetch(id, service.timeouts.peerMs)),
     );
-    return replies.flatMap((reply) => (reply instanceof Error ? [] : [reply]));
+    return replies.filter((reply) => reply !== null);
   }
   return {
     id: self.id,

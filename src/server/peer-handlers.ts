@@ -59,6 +59,8 @@ export function peerHandlers(parts: NodeComponents, target: PeerTarget): PeerHan
       return service.renewer.acceptRelayed(renewals);
     },
 
+    lateWrites: ({ from }, forwardsSlowly) => service.placement.onLateWrites(from, forwardsSlowly),
+
     commitIndex: () => node.status().committed,
 
     hello: (sender) => helloReply(parts, target, sender),

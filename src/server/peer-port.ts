@@ -109,8 +109,8 @@ function peerServer(parts: NodeComponents, context: Context, activation: Activat
         log.info({ peer: from }, "established TCP streaming connection with remote peer");
     },
     onReceived: (from, bytes) => monitoring.onReceived(from, bytes),
-    onArriving(peer, elapsedMs) {
-      if (isRunning()) node.enqueue({ type: "arriving", peer, elapsedMs });
+    onArriving(peer) {
+      if (isRunning()) node.enqueue({ type: "arriving", peer });
     },
     limits: { ...peerServerLimits(config.electionMs), connectionsMax: connections.peers },
     onForeignCluster,

@@ -3,7 +3,6 @@ import { throttled } from "./process/throttle.ts";
 import type { SnapshotEvent } from "../core/driver/snapshots.ts";
 import { unreachable } from "../lib/assert.ts";
 import type { CurrentConfiguration } from "../core/driver/node-deps.ts";
-import type { SlowLeaderEvent } from "../core/raft/slow-leader-state.ts";
 import type { RaftStatus } from "../core/raft/status.ts";
 import type { Log } from "./process/log.ts";
 
@@ -82,22 +81,6 @@ export function snapshotMessage(event: SnapshotEvent): string {
     default:
       return unreachable(event);
   }
-}
-
-const SLOW_LEADER_CAUSES: Readonly<Record<SlowLeaderEvent["cause"], string>> = {
-  disk: "the disk of this leader is much slower than those of the other members",
-  link: "writes are late, because the network between this leader and its followers is too slow",
-};
-
-/** Warns of every handover, and at intervals of a slow leader that stays. */
-export function slowLeaderLogger(log: Log): (event: SlowLeaderEvent) => void {
-  const warnOfStaying = throttled((cause: string) =>
-    log.warn(`${cause}: no faster majority is known, so write less or add bandwidth`),
-  );
-  return ({ cause, successor }) => {
-    if (successor === null) warnOfStaying(SLOW_LEADER_CAUSES[cause]);
-    else log.warn(`${SLOW_LEADER_CAUSES[cause]}: handing leadership over to ${successor}`);
-  };
 }
 
 export function stuckDiskMessage(ms: number): string {

@@ -32,14 +32,16 @@ import { readIndexCalls } from "./cluster/leader-calls.ts";
 import { LagMonitor, type LagMonitorDeps } from "./cluster/lag-monitor.ts";
 import { LeaderLoss } from "./cluster/leader-loss.ts";
 import type { Leadership, LeaderWatch } from "./cluster/leader-watch.ts";
-import { Renewals, startExpiry } from "./leases.ts";
+import { Renewals, type RenewalsDeps, startExpiry } from "./leases.ts";
 import type { ServiceLimits } from "./limits.ts";
 import { ClientRequestStats } from "./cluster/client-request-stats.ts";
 import { Locks } from "./locks/locks.ts";
 import { Members, type MembersDeps } from "./cluster/members.ts";
 import { MemberSettings, type MemberSettingsDeps } from "./cluster/member-settings.ts";
 import { raiseFormat } from "./cluster/format-upgrade.ts";
-import { type MemberCapacity, QuotaManager } from "./cluster/quota-manager.ts";
+import { type MemberCapacity, MemberReports } from "./cluster/member-reports.ts";
+import { Placement, type PlacementDeps } from "./placement/placement.ts";
+import { QuotaManager } from "./cluster/quota-manager.ts";
 import { logClockStep } from "./cluster/wall-clock.ts";
 import { Reads } from "./reads.ts";
 import { behindError, watchRefused } from "./refusals.ts";
@@ -51,7 +53,7 @@ import { Space } from "./space.ts";
 import { Top } from "./top.ts";
 import { Traffic } from "./cluster/traffic.ts";
 import { writeCommand, type WriteCommandDeps, type WriteResult } from "./write-command.ts";
-import { WriteLane, type WriteLaneDeps } from "./write-lane.ts";
+import { WriteLane, type WriteLaneDeps } from "./queue/write-lane.ts";
 import { Writer, type WriterDeps } from "./writes.ts";
 import type { Txn } from "../core/kv/commands/operation.ts";
 import { isReadOnly } from "../core/kv/commands/txn.ts";
@@ -64,7 +66,8 @@ export type ServedNode = BackupDeps["node"] &
   MembersDeps["node"] &
   WriterDeps["node"] &
   Pick<RaftNode<KvResult>, "clusterTime" | "forwardedReads"> &
-  Pick<WriteLaneDeps, "backlog">;
+  WriteLaneDeps["node"] &
+  PlacementDeps["node"];
 
 export interface KvServiceDeps extends Addresses, Pick<MemberSettingsDeps, "sharedSettings"> {
   readonly node: ServedNode;
@@ -72,7 +75,7 @@ export interface KvServiceDeps extends Addresses, Pick<MemberSettingsDeps, "shar
   readonly calls: Pick<PeerCalls, "forward" | "readIndex" | "members" | "catchUp" | "traffic"> &
     RenewerDeps["calls"] &
     LagMonitorDeps["calls"] &
-    MemberSettingsDeps["calls"];
+    Pick<PeerCalls, "report" | "lateWrites">;
   /** Tracks the current leader. The node's `onChange` must update it. */
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
@@ -133,6 +136,8 @@ export class KvService {
   readonly locks: Locks;
   readonly members: Members;
   readonly memberSettings: MemberSettings;
+  readonly reports: MemberReports;
+  readonly placement: Placement;
   readonly backups: Backups;
   readonly watches: WatchHub;
   readonly consistencyCheck: ConsistencyCheck;
@@ -180,7 +185,10 @@ export class KvService {
     this.#readBarrier = readBarrier;
     this.readProbe = new ReadProbe({ ...deps, readBarrier });
     this.sharedRead = new SharedRead({ ...deps, readBarrier });
-    const lane = { ...deps, guard, callTimeoutMs, backlog: node.backlog, limits: limits.writes };
+    const reports = (this.reports = new MemberReports(deps));
+    this.placement = new Placement({ ...deps, guard, reports, electionMs: limits.electionMs });
+    const onLate = (forwardsSlowly: boolean) => this.placement.reportLateWrites(forwardsSlowly);
+    const lane = { ...deps, guard, callTimeoutMs, onLate, limits: limits.writes };
     const permissions = (this.permissions = new Permissions({ store, audit }));
     const writer = new Writer({
       ...deps,
@@ -195,14 +203,8 @@ export class KvService {
     const shared = { ...deps, readBarrier, permissions, writer, scheduler, sessionMs };
     this.reads = new Reads(shared);
     this.history = new History({ ...deps, reads: this.reads });
-    const renewer = (this.renewer = new Renewer({
-      ...shared,
-      guard,
-      callTimeoutMs,
-      renewals: new Renewals({ writer, clock }),
-      renewLock: (target, call) => this.locks.renewHere(target, call),
-    }));
-    this.locks = new Locks({ ...shared, renewer, lag });
+    this.renewer = this.#createRenewer({ ...shared, guard, callTimeoutMs });
+    this.locks = new Locks({ ...shared, renewer: this.renewer, lag });
     this.members = new Members({ ...deps, callTimeoutMs, readBarrier, permissions });
     this.backups = new Backups(shared);
     this.top = new Top(shared);
@@ -214,7 +216,7 @@ export class KvService {
     this.alarms = new Alarms({ ...shared, propagation, write: writer.write.bind(writer) });
     const term = () => node.status().term;
     this.consistencyCheck = new ConsistencyCheck({ store, scheduler, term, capacity, timeouts });
-    this.memberSettings = new MemberSettings(deps);
+    this.memberSettings = new MemberSettings({ ...deps, reports });
     this.#quota = this.#createQuotaManager();
     this.requestLimit =
       requestsPerSecond === null ? null : new RequestRateLimit(requestsPerSecond, clock);
@@ -225,12 +227,21 @@ export class KvService {
     return this.memberSettings.explainNoSpace(deadline);
   }
 
+  #createRenewer(deps: Omit<RenewerDeps, "renewals" | "renewLock"> & RenewalsDeps): Renewer {
+    return new Renewer({
+      ...deps,
+      renewals: new Renewals(deps),
+      renewLock: (target, call) => this.locks.renewHere(target, call),
+    });
+  }
+
   #createQuotaManager(): QuotaManager {
     const { limits } = this.#deps;
     return new QuotaManager({
       ...this.#deps,
       timeouts: this.timeouts,
       memberSettings: this.memberSettings,
+      reports: this.reports,
       keepsHistory: limits.retention === null,
       isQuotaSet: limits.isQuotaSet ?? false,
       countsLikeEtcd: limits.quotaCountsLikeEtcd ?? false,
@@ -244,7 +255,7 @@ export class KvService {
     return new WatchHub({ store, clock, lag: this.lag, limits: watchLimits });
   }
 
-  /** Starts compaction, lease expiry, and the detection of leader loss and lag. */
+  /** Starts compaction, lease expiry, the placement of the leader, and the monitors. */
   start(jobs: Jobs): void {
     const { node, store, leaders, limits } = this.#deps;
     const { scheduler } = this;
@@ -262,11 +273,13 @@ export class KvService {
     startExpiry(this.#deps, jobs);
     jobs.onStop(this.leaderLoss.start());
     this.lag.start(jobs);
+    this.placement.start(jobs);
     void this.#catchUpAfterStart(jobs.signal);
   }
 
   /** Called on the leader, with the members' responses to each round of the divergence check. */
   onRound(term: Term, responses: readonly MemberCapacity[]): void {
+    this.reports.noteCapacities(term, responses);
     this.memberSettings.onRound(term, responses);
     this.#quota.update(term, responses);
     raiseFormat(this.#deps, responses);

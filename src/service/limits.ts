@@ -2,7 +2,7 @@
 import type { Retention } from "../core/kv/mvcc/retention.ts";
 import type { WatchLimits } from "../core/watch/limits.ts";
 import type { CompactionPolicy } from "./auto-compaction.ts";
-import type { WriteLimits } from "./write-lane.ts";
+import type { WriteLimits } from "./queue/write-lane.ts";
 
 export interface ServiceLimits {
   readonly writes: WriteLimits;

@@ -19,8 +19,7 @@ import type { Clock, Millis } from "../lib/clock.ts";
 import { PeerCallError } from "../net/peer/sending/peer-link.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import type { ReadBarrier } from "./cluster/read-barrier.ts";
-import type { ForwardResult } from "./cluster/leader-calls.ts";
-import { LeaderRequest, type LeaderRequestSteps } from "./cluster/leader-request.ts";
+import { LeaderRequest, type LeaderRequestSteps, RETRY_MS } from "./cluster/leader-request.ts";
 import type { LeaderWatch } from "./cluster/leader-watch.ts";
 import type { Traffic } from "./cluster/traffic.ts";
 import type { ClientRequestStats } from "./cluster/client-request-stats.ts";
@@ -34,11 +33,11 @@ import {
 import type { Actor, Permissions } from "./auth/permissions.ts";
 import { validateReplayedResult } from "./idempotent-replay.ts";
 import { isRenewal } from "./cluster/renewal-commands.ts";
-import type { WriteLane } from "./write-lane.ts";
-import type { QueuedWrite, Ticket } from "./write-queue.ts";
+import type { WriteLane } from "./queue/write-lane.ts";
+import type { ProposalResult, QueuedWrite, Ticket } from "./queue/write-queue.ts";
 
 export interface WriterDeps {
-  readonly node: Pick<RaftNode<KvResult>, "submit" | "whenApplied">;
+  readonly node: Pick<RaftNode<KvResult>, "whenApplied">;
   /** Writes that do not fit into this node's store are refused before they are sent. */
   readonly store: Pick<
     KvStore,
@@ -148,9 +147,9 @@ export class Writer {
 }
 
 class PendingWrite implements LeaderRequestSteps, QueuedWrite {
+  readonly command: Uint8Array;
+  readonly deadline: Millis;
   readonly #deps: WriterDeps;
-  readonly #command: Uint8Array;
-  readonly #deadline: Millis;
   readonly #lane: WriteLane;
   readonly #end: (result: KvResult | Error) => void;
   readonly #request: LeaderRequest;
@@ -159,9 +158,9 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
   #isAppended = false;
   /** The next backoff delay if the leader is busy. */
   #backoffMs = BACKOFF_MIN_MS;
-  /** Withdraws the command. Returns false if it was already sent. */
-  #withdraw = cannotWithdraw;
-  /** The place of the latest attempt in the queue. */
+  /** The next delay if the leader refuses the write because it is handing over. */
+  #handoverMs = RETRY_MS;
+  /** The place of the latest attempt in the queue. Null before the first attempt. */
   #ticket: Ticket | null = null;
   #stopWaiting = noop;
 
@@ -171,8 +170,8 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
     end: (result: KvResult | Error) => void,
   ) {
     this.#deps = deps;
-    this.#command = command;
-    this.#deadline = deadline;
+    this.command = command;
+    this.deadline = deadline;
     this.#lane = lane;
     this.#end = end;
     this.#request = new LeaderRequest(deps, deadline, this);
@@ -188,30 +187,14 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
   send(): void {
     const { store } = this.#deps;
     this.#isAppended = false;
-    const isPossible = store.hasRoom(this.#command) && isReadable(this.#command, store);
+    const isPossible = store.hasRoom(this.command) && isReadable(this.command, store);
     if (!this.#isChecked && !isPossible) return this.#catchUpAndRecheck();
     this.#isChecked = true;
-    this.#ticket = this.#lane.queue.add(this, this.#command.length, this.#deadline);
+    this.#ticket = this.#lane.queue.add(this);
   }
 
   onTooLate(): void {
     this.#finish(congested());
-  }
-
-  onTurn(ticket: Ticket): void {
-    const { leaders, node } = this.#deps;
-    const { queue, forwarding, isUrgent } = this.#lane;
-    const onReply = (reply: ForwardResult): void => this.#onReply(reply, ticket);
-    if (leaders.leader === leaders.self) {
-      this.#withdraw = cannotWithdraw;
-      return node.submit([this.#command], onReply, isUrgent);
-    }
-    const withdraw = forwarding.submit(this.#command, onReply);
-    this.#withdraw = () => {
-      const isWithdrawn = withdraw();
-      if (isWithdrawn) queue.release(ticket);
-      return isWithdrawn;
-    };
   }
 
   /**
@@ -221,29 +204,25 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
    */
   #catchUpAndRecheck(): void {
     const { store, readBarrier } = this.#deps;
-    this.#withdraw = () => true;
     const decide = () => {
       if (this.#request.isEnded) return;
       // The leader's first command raises the format, and should arrive soon.
-      if (store.format < BASE_FORMAT && !isReadable(this.#command, store))
+      if (store.format < BASE_FORMAT && !isReadable(this.command, store))
         return this.#request.retry();
       this.#isChecked = true;
-      if (!isReadable(this.#command, store)) this.#finish(tooNew());
-      else if (store.hasRoom(this.#command)) this.#request.attempt();
+      if (!isReadable(this.command, store)) this.#finish(tooNew());
+      else if (store.hasRoom(this.command)) this.#request.attempt();
       else this.#finish(noSpace());
     };
     // A ServiceError occurs only at the deadline, which ends the write anyway.
     const fail = (error: unknown) => error instanceof ServiceError || this.#request.fail(error);
-    const decided = readBarrier.waitForReadIndex(this.#deadline).then(decide);
+    const decided = readBarrier.waitForReadIndex(this.deadline).then(decide);
     decided.catch(fail).catch(store.guard.reporter("a write"));
   }
 
-  #onReply(reply: ForwardResult, ticket: Ticket): void {
-    const { queue } = this.#lane;
-    if (typeof reply === "string" || reply instanceof PeerCallError) queue.release(ticket);
-    else queue.onAppended(ticket, reply.index);
+  onReply(reply: ProposalResult, ticket: Ticket): void {
     if (this.#request.isEnded) return;
-    if (reply === "not_leader") return this.#request.retry();
+    if (reply === "not_leader") return this.#retryAfterRefusal(ticket);
     if (reply === "busy") return this.#backOff();
     if (reply instanceof PeerCallError) {
       if (!reply.sent) return this.#request.retry();
@@ -252,13 +231,20 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
     }
     this.#isAppended = true;
     const cancel = this.#deps.node.whenApplied(reply, (outcome) => {
-      queue.onDelivered(ticket);
+      this.#lane.queue.onDelivered(ticket);
       this.#onOutcome(outcome);
     });
     // `whenApplied` may have called back at once.
     if (!this.#isAppended || this.#request.isEnded) return;
     this.#stopWaiting = cancel;
     if (this.#deps.leaders.isRemoved) this.onRemoved();
+  }
+
+  /** Each attempt uses the slow link that may have caused a handover. A new leader ends the wait. */
+  #retryAfterRefusal({ term }: Ticket): void {
+    if (term !== this.#deps.leaders.now.term) return this.#request.retry();
+    this.#request.retry(this.#handoverMs);
+    this.#handoverMs = Math.min(2 * this.#handoverMs, BACKOFF_MAX_MS);
   }
 
   #backOff(): void {
@@ -291,13 +277,8 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
 
   /** Returns true only if no leader has the command or will ever receive it. */
   #tryWithdraw(): boolean {
-    if (this.#request.isWaiting || this.#leaveQueue()) return true;
-    return !this.#isAppended && this.#withdraw();
-  }
-
-  /** Returns true if the write was still waiting in the queue. */
-  #leaveQueue(): boolean {
-    return this.#ticket !== null && this.#lane.queue.withdraw(this.#ticket);
+    if (this.#request.isWaiting || this.#ticket === null) return true;
+    return this.#lane.queue.withdraw(this.#ticket);
   }
 
   onRemoved(): void {
@@ -315,12 +296,12 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
   onDeadline(): void {
     const { leaders, store } = this.#deps;
     const { leader } = leaders;
-    if (this.#leaveQueue()) return this.#finish(congested());
     if (!this.#tryWithdraw()) {
       const text = "the write was not confirmed in time: it may have been applied, or may yet be";
       return this.#finish(new ServiceError("COMMIT_TIMEOUT", text));
     }
-    if (leader !== null && !isReadable(this.#command, store)) return this.#finish(tooNew());
+    if (leader !== null && !isReadable(this.command, store)) return this.#finish(tooNew());
+    if (leader !== null && this.#lane.queue.isFull) return this.#finish(congested());
     if (leader !== null && this.#backoffMs > BACKOFF_MIN_MS) return this.#finish(overloaded());
     const text = leader === null ? "no leader is known" : `the leader ${leader} cannot be reached`;
     this.#finish(new ServiceError("NO_LEADER", `${text}: the write was not applied`));
@@ -335,11 +316,6 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
     this.#request.end();
     this.#end(result);
   }
-}
-
-/** The `withdraw` function for a command that may have been sent. */
-function cannotWithdraw(): boolean {
-  return false;
 }
 
 function noop(): void {}

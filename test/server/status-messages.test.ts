@@ -4,7 +4,6 @@ import type { Log } from "../../src/server/process/log.ts";
 import {
   roleChangeMessage,
   SlowDisk,
-  slowLeaderLogger,
   snapshotMessage,
   statusMessage,
 } from "../../src/server/status-messages.ts";
@@ -76,18 +75,4 @@ test("warnings about slow fsyncs are throttled", () => {
   disk.onSync(251);
   disk.onSync(900);
   expect(lines).toEqual([expect.stringMatching(/an fsync took 251 ms/)]);
-});
-
-test("a slow leader warns of each handover with its cause, and seldom that it stays", () => {
-  const lines: string[] = [];
-  const report = slowLeaderLogger({ warn: (line) => lines.push(line) } as unknown as Log);
-  report({ cause: "disk", successor: "n2" as NodeId });
-  report({ cause: "link", successor: "n3" as NodeId });
-  report({ cause: "link", successor: null });
-  report({ cause: "link", successor: null });
-  expect(lines).toEqual([
-    expect.stringMatching(/disk .* over to n2$/),
-    expect.stringMatching(/network between .* over to n3$/),
-    expect.stringMatching(/network between .* add bandwidth$/),
-  ]);
 });

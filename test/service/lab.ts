@@ -32,6 +32,7 @@ import type { ReadCall } from "../../src/net/request/call.ts";
 import { type NodeDisk, openNodeDisk } from "../../src/core/storage/disk.nodejs.ts";
 import type { StorageError } from "../../src/core/storage/storage-error.ts";
 import type { ForwardReply, MembershipRequest } from "../../src/net/peer/wire/call-schemas.ts";
+import { PEER_CALLS } from "../../src/net/peer/wire/peer-calls.ts";
 import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
 import { baseFormatRaiser } from "../../src/service/cluster/format-upgrade.ts";
 import { sharedSettingsFor } from "../support/shared-settings.ts";
@@ -327,8 +328,11 @@ export class Lab {
       report: async (to: NodeId) => {
         if (this.#isCut(from, to) || !this.#nodes.has(to))
           throw new PeerCallError(to, "no way there", { sent: false });
-        return { settings: this.get(to).service.memberSettings.own };
+        const { memberSettings, placement } = this.get(to).service;
+        return { settings: memberSettings.own, handicaps: placement.handicaps };
       },
+      lateWrites: async (to: NodeId, forwardsSlowly: boolean) =>
+        this.get(to).service.placement.onLateWrites(from, forwardsSlowly),
       catchUp: (to: NodeId) =>
         ask(
           { type: "catchUp", to, proposals: 0 },
@@ -338,7 +342,7 @@ export class Lab {
       renew: (to: NodeId, renewals) =>
         ask(
           { type: "renew", to, proposals: 0 },
-          () => this.get(to).service.renewer.accept(renewals),
+          () => this.get(to).service.renewer.accept(throughWire(renewals)),
           () => Promise.resolve(),
         ),
       relayRenewals: (to: NodeId, renewals) =>
@@ -391,6 +395,12 @@ export class Lab {
       unappliedBytesMax: 64 * MIB,
     };
   }
+}
+
+/** Decoded renewals are other objects, whose fields may have another order. */
+function throughWire(renewals) {
+  const { encode, decode } = PEER_CALLS.renew.request;
+  return decode(encode(renewals));
 }
 
 export function keyFor(text: string): Key {

@@ -1,6 +1,7 @@
 /** Builds overviews for in-process nodes, which exchange their reports directly. */
 import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import type { NodeId } from "../../src/core/raft/types.ts";
+import { MemberReports } from "../../src/service/cluster/member-reports.ts";
 import { OverviewCollector } from "../../src/service/cluster/overview.ts";
 import { SelfReport, type ProcessStatus } from "../../src/service/cluster/self-report.ts";
 import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
@@ -40,11 +41,12 @@ export function createOverviews(
       return self.build();
     },
   };
-  const deps = { calls, clock: nodeClock };
   return new Map(
-    nodes.map(({ id, service }) => {
+    nodes.map(({ id, node, service, leaders }) => {
+      const deps = { node, leaders, calls, clock: nodeClock, timeouts: service.timeouts };
+      const reports = new MemberReports(deps);
       const self = selves.get(id) as SelfReport;
-      return [id, new OverviewCollector({ ...deps, service, self, timeouts: service.timeouts })];
+      return [id, new OverviewCollector({ ...deps, service, self, reports })];
     }),
   );
 }

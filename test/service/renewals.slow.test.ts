@@ -1,7 +1,8 @@
 /** Renewals beside writes that wait, beside a busy leader, and at a member that is behind. */
-import { afterEach, describe, expect, test, vi } from "vitest";
+import { afterEach, describe, expect, test } from "vitest";
 import { prefixEnd } from "../../src/core/kv/mvcc/key.ts";
 import { nodeClock } from "../../src/lib/clock.nodejs.ts";
+import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
 import { ServiceError } from "../../src/net/request/errors.ts";
 import { Renewals } from "../../src/service/leases.ts";
 import { eventually } from "../support/until.ts";
@@ -27,6 +28,10 @@ async function start(options?: LabOptions) {
   await follower.service.write(txn, within());
   const { key, token, owner } = await follower.service.locks.acquire(LOCK, within());
   return { leader, follower, held: { key, token, owner }, holding: { name: LOCK.name, token } };
+}
+
+function ttlOf({ store }: LabNode, { key }): number {
+  return store.leases.get(store.get(key).lease).ttlMs;
 }
 
 /** The node gets no entries from now on, and lacks one write. */
@@ -72,8 +77,8 @@ describe("while a node's window is full", () => {
 });
 
 describe("at a member that is behind", () => {
-  test("the leader renews leases and locks", async () => {
-    const { leader, follower, held, holding } = await start();
+  test.each([false, true])("the leader renews leases and locks (mixed: %s)", async (isMixed) => {
+    const { leader, follower, held, holding } = await start({ isMixed });
     const before = leader.store.leases.get(LEASE).deadline;
     await leaveBehind(follower, leader);
     const lease = await follower.service.renew(LEASE, within());
@@ -93,62 +98,21 @@ describe("at a member that is behind", () => {
     expect(follower.store.get(held.key).modRevision).toBe(modRevision);
   });
 
-  test("a late copy of a renewal does not shorten the lock after the next renewal", async () => {
-    const { leader, follower, held, holding } = await start();
-    const gate = Promise.withResolvers<void>();
-    const forwarded = Promise.withResolvers<void>();
-    lab.onCall = ({ type }) => (type === "forward" ? gate.promise : Promise.resolve());
-    lab.onForwarded = async () => forwarded.resolve();
-    await follower.service.locks.renew(holding, TTL_MS, within(30_000));
-    await leader.service.locks.renew(holding, 2 * TTL_MS, within());
-    gate.resolve();
-    await forwarded.promise;
-    await follower.service.write(putOf("later", "1"), within());
-    await follower.service.write(putOf("later", "2"), within());
-    const { lease } = leader.store.get(held.key);
-    expect(leader.store.leases.get(lease).ttlMs).toBe(2 * TTL_MS);
-  });
-
-  test.for([
-    { change: "renewed with the same TTL", ttlMs: TTL_MS, isConfirmed: true },
-    { change: "renewed with another TTL", ttlMs: 2 * TTL_MS, isConfirmed: false },
-    { change: "released", ttlMs: null, isConfirmed: false },
-  ])("the leader judges a lock again that is $change during its renewal", async (row) => {
-    const { leader, held, holding } = await start();
-    const { service } = leader;
-    const renew = service.renew.bind(service);
-    // Each change ends the lease that the leader has just looked up.
-    vi.spyOn(service, "renew").mockImplementationOnce(async (id, call) => {
-      if (row.ttlMs === null) await service.locks.release(holding, within());
-      else await service.locks.renew(holding, row.ttlMs, within());
-      return renew(id, call);
-    });
-    const target = { type: "lock", ...holding, ttlMs: TTL_MS };
-    const [reply] = await service.renewalRelay.accept([{ author: null, client: "c", target }]);
-    expect(reply).toEqual(row.isConfirmed ? expect.objectContaining(held) : null);
-  });
-
-  test("the leader changes no TTL, and a failure after its call is unknown", async () => {
+  test("the leader changes the TTL of a lock", async () => {
     const { leader, follower, held, holding } = await start();
     await leaveBehind(follower, leader);
-    const before = leader.store.get(held.key);
-    const error = await failure(follower.service.locks.renew(holding, TTL_MS / 2, within(1_500)));
-    expect(error).toMatchObject({ code: "COMMIT_TIMEOUT", outcome: "unknown", retryable: true });
-    expect(leader.store.get(held.key)).toEqual(before);
+    await follower.service.locks.renew(holding, TTL_MS / 2, within());
+    expect(ttlOf(leader, held)).toBe(TTL_MS / 2);
   });
 
-  test("a lease or lock that has ended meanwhile is not reported as renewed", async () => {
+  test("the leader reports a lease or lock that has ended", async () => {
     const { leader, follower, holding } = await start();
     await leaveBehind(follower, leader);
     await leader.service.write({ type: "revoke", id: LEASE }, within());
     await leader.service.locks.release(holding, within());
-    const lease = follower.service.renew(LEASE, within(30_000));
-    const lock = failure(follower.service.locks.renew(holding, TTL_MS, within(30_000)));
-    const asked = () => lab.calls.filter(({ type }) => type === "renew").length;
-    await eventually(() => expect(asked()).toBeGreaterThan(2));
-    lab.isLost = () => false;
-    expect(await lease).toBeNull();
-    expect(await lock).toMatchObject({ code: "LOCK_HELD" });
+    expect(await follower.service.renew(LEASE, within())).toBeNull();
+    const error = await failure(follower.service.locks.renew(holding, TTL_MS, within()));
+    expect(error).toMatchObject({ code: "LOCK_HELD", retryable: false });
   });
 
   test("the leader applies the client's current permissions", async () => {
@@ -174,10 +138,14 @@ describe("at a member that is behind", () => {
     await users.change({ type: "deleteRole", role: "r" }, by("root")).catch(() => {});
     const { commands } = leader.store;
     const { deadline } = leader.store.leases.get(LEASE);
-    const anonymous = within(1_500);
-    const refused = [...renewBoth(by("eve", 1_500)), ...renewBoth(anonymous)];
-    for (const error of await Promise.all(refused.map(failure)))
-      expect(error).toMatchObject({ code: "COMMIT_TIMEOUT" });
+    const refused = [...renewBoth(by("eve")), ...renewBoth(within())];
+    const codes = (await Promise.all(refused.map(failure))).map(({ code }) => code);
+    expect(codes).toEqual([
+      "PERMISSION_DENIED",
+      "PERMISSION_DENIED",
+      "AUTH_REQUIRED",
+      "AUTH_REQUIRED",
+    ]);
     expect([leader.store.commands, leader.store.leases.get(LEASE).deadline]).toEqual([
       commands,
       deadline,
@@ -185,10 +153,95 @@ describe("at a member that is behind", () => {
   });
 });
 
-test("concurrent renewals of one lock all succeed", async () => {
-  const { follower, held, holding } = await start();
-  const renewals = [1, 2, 3].map(() => follower.service.locks.renew(holding, TTL_MS, within()));
-  expect(await Promise.all(renewals)).toEqual([held, held, held]);
+test.each([
+  { copies: "retries with one idempotency key", keys: ["a", "a", "a", "a"], puts: 1 },
+  { copies: "other renewals", keys: ["a", "b", "c", null], puts: 2 },
+])("concurrent $copies at two nodes cause $puts puts", async ({ keys, puts }) => {
+  const { leader, follower, held, holding } = await start();
+  const { revision } = leader.store;
+  // No put is committed until all copies have reached the leader or wait for their turn.
+  lab.isLost = ({ type }) => type === "append";
+  const renewals = keys.map((idempotencyKey, at) =>
+    [leader, follower, leader, leader][at].service.locks.renew(holding, TTL_MS, {
+      ...within(),
+      idempotencyKey,
+    }),
+  );
+  await eventually(() => expect(lab.calls.map(({ type }) => type)).toContain("renew"));
+  await new Promise(setImmediate);
+  lab.isLost = () => false;
+  expect(await Promise.all(renewals)).toEqual(keys.map(() => held));
+  expect(leader.store.revision - revision).toBe(puts);
+});
+
+describe("a renewal whose call to the leader is delayed", () => {
+  /** Holds back the next call for a renewal, until the test releases it. */
+  function delayNextCall() {
+    const [arrived, gate] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    lab.onCall = ({ type }) => {
+      if (type !== "renew") return Promise.resolve();
+      lab.onCall = () => Promise.resolve();
+      arrived.resolve();
+      return gate.promise;
+    };
+    return { arrived: arrived.promise, release: gate.resolve, fail: gate.reject };
+  }
+
+  test("goes to the next leader, and its late copy does not shorten the lock", async () => {
+    const { leader, follower, held, holding } = await start();
+    const third = lab.nodes.find((node) => node !== leader && node !== follower);
+    const delayed = delayNextCall();
+    const renewed = follower.service.locks.renew(holding, TTL_MS, within());
+    await delayed.arrived;
+    leader.node.transfer(third.id, () => {});
+    expect(await renewed).toEqual(held);
+    await follower.service.locks.renew(holding, 2 * TTL_MS, within());
+    third.node.transfer(leader.id, () => {});
+    await eventually(() => expect(leader.leaders.leader).toBe(leader.id));
+    delayed.release();
+    for (const value of ["1", "2"]) await leader.service.write(putOf("later", value), within());
+    expect(ttlOf(leader, held)).toBe(2 * TTL_MS);
+  });
+
+  test("has an unknown outcome at its deadline", async () => {
+    const { follower } = await start();
+    delayNextCall();
+    const error = await failure(follower.service.renew(LEASE, within(200)));
+    expect(error).toMatchObject({ code: "COMMIT_TIMEOUT", outcome: "unknown", retryable: true });
+  });
+
+  test("is repeated in the same term after a lost connection only for a lease", async () => {
+    const { leader, follower, holding } = await start();
+    const loseConnection = async (renewal) => {
+      const delayed = delayNextCall();
+      const renewed = renewal();
+      await delayed.arrived;
+      delayed.fail(new PeerCallError(leader.id, "the connection was closed", { sent: true }));
+      return renewed;
+    };
+    const lease = loseConnection(() => follower.service.renew(LEASE, within()));
+    expect(await lease).toMatchObject({ id: LEASE });
+    const lock = loseConnection(() => follower.service.locks.renew(holding, TTL_MS, within()));
+    expect(await failure(lock)).toMatchObject({ outcome: "unknown", retryable: true });
+  });
+});
+
+describe("beside the previous release", () => {
+  test("the leader changes no TTL for a follower", async () => {
+    const { leader, held, holding } = await start();
+    const target = { type: "lock", ...holding, ttlMs: TTL_MS / 2 };
+    const replies = await leader.service.renewer.acceptRelayed([
+      { author: null, client: "", target },
+    ]);
+    expect([replies, ttlOf(leader, held)]).toEqual([[null], TTL_MS]);
+  });
+
+  test("a follower changes a TTL, and finds an ended lease, by itself", async () => {
+    const { follower, held, holding } = await start({ isMixed: true });
+    expect(await follower.service.locks.renew(holding, TTL_MS / 2, within())).toEqual(held);
+    expect(ttlOf(follower, held)).toBe(TTL_MS / 2);
+    expect(await follower.service.renew(LEASE + 1, within())).toBeNull();
+  });
 });
 
 describe("a batch of renewals", () => {

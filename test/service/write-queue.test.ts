@@ -3,13 +3,13 @@ import { expect, test } from "vitest";
 import { UNGUARDED } from "../../src/lib/guard.ts";
 import { timeoutsFor } from "../../src/lib/timeouts.ts";
 import { LeaderWatch } from "../../src/service/cluster/leader-watch.ts";
-import { WriteQueue } from "../../src/service/write-queue.ts";
+import { WriteQueue } from "../../src/service/queue/write-queue.ts";
 import { EventQueue } from "../verify/sim/events.ts";
 
 const WINDOW_BYTES = 10_000;
 
 /** A queue whose writes become entries 1, 2, and so on. The test says which are delivered. */
-function setUp() {
+function setUp({ leader = "n1", isUrgent = false } = {}) {
   const events = new EventQueue();
   const clock = {
     now: () => events.now,
@@ -17,21 +17,31 @@ function setUp() {
     defer: (run) => events.after(0, run),
   };
   const leaders = new LeaderWatch("n1");
-  leaders.update({ term: 1, role: "follower", leader: "n2" });
-  const seen = { sent: [], refused: [], lateAt: [], delivered: 0 };
+  leaders.update({ term: 1, role: "follower", leader });
+  const seen = { sent: [], refused: [], lateAt: [], delivered: 0, calls: [], reports: [] };
   const queue = new WriteQueue({
-    backlog: { deliveredIndex: () => seen.delivered },
+    node: {
+      backlog: { deliveredIndex: () => seen.delivered },
+      submit: ([{ name }], done) => done({ index: seen.sent.push(name), term: 1 }),
+    },
+    calls: {
+      forward: (_leader, commands) => new Promise(() => seen.calls.push([events.now, commands])),
+    },
+    isUrgent,
     leaders,
     clock,
     guard: UNGUARDED,
     timeouts: timeoutsFor(1_000),
     windowBytesMin: WINDOW_BYTES,
-    onLate: () => seen.lateAt.push(events.now),
+    onLate: (forwardsSlowly) => {
+      seen.lateAt.push(events.now);
+      seen.reports.push(forwardsSlowly);
+    },
   });
   const add = (name, bytes: number, timeoutMs = 60_000) => {
-    const onTurn = (ticket) => queue.onAppended(ticket, seen.sent.push(name));
     const onTooLate = () => seen.refused.push(name);
-    return queue.add({ onTurn, onTooLate }, bytes, events.now + timeoutMs);
+    const command = { name, length: bytes };
+    return queue.add({ command, deadline: events.now + timeoutMs, onReply() {}, onTooLate });
   };
   const runFor = (ms: number) => {
     let isOver = false;
@@ -59,17 +69,41 @@ test("an idle node sends a write of any size at once, and the others follow in o
   expect(seen.sent).toEqual(["large", "a", "b", "c"]);
 });
 
-test("the window grows on a fast link, and is small again after an idle time", () => {
+test("a burst soon fills a fast link, and the window is small again after a short pause", () => {
   const { queue, seen, add, runFor, deliverAfter } = setUp();
-  const tickets = Array.from({ length: 300 }, (_, at) => add(at, 1_000));
-  const rounds = [1, 2, 3, 4].map(() => deliverAfter(10));
-  for (const at of [1, 2, 3]) expect(rounds[at]).toBeGreaterThan(1.8 * rounds[at - 1]);
+  const tickets = Array.from({ length: 500 }, (_, at) => add(at, 1_000));
+  const rounds = [1, 2, 3].map(() => deliverAfter(90));
+  expect(rounds[1]).toBeLessThanOrEqual(9 * rounds[0]);
+  expect(rounds[0] + rounds[1] + rounds[2]).toBe(500);
   while (deliverAfter(10) > 0);
   // The queue asks for deliveries only while writes wait. The last ones end by being applied.
   for (const ticket of tickets) queue.onDelivered(ticket);
-  runFor(10_000);
+  runFor(600);
   for (let at = 0; at < 300; at++) add(at, 1_000);
-  expect(seen.sent.length - 300).toBe(rounds[0]);
+  expect(seen.sent.length - 500).toBe(rounds[0]);
+});
+
+test.each([
+  { kind: "writes", isUrgent: false, sent: ["first"] },
+  { kind: "renewals", isUrgent: true, sent: ["first", "second"] },
+])("a link that delivers nothing for half a second stops only writes: $kind", (row) => {
+  const { seen, add, runFor } = setUp(row);
+  add("first", 10);
+  runFor(600);
+  add("second", 10);
+  runFor(100);
+  expect(seen.sent).toEqual(row.sent);
+});
+
+test("a follower forwards two calls at once, and up to eight after a delay", () => {
+  const { queue, seen, add, runFor } = setUp({ leader: "n2" });
+  const tickets = [1, 1, 8, 10, 10, 10, 10, 10, 10, 10].map((ms) => {
+    const ticket = add("write", 1);
+    runFor(ms);
+    return ticket;
+  });
+  expect(seen.calls.map(([at]) => at)).toEqual([0, 1, 3, 10, 20, 30, 40, 50]);
+  expect(tickets.slice(7).map((ticket) => queue.withdraw(ticket))).toEqual([false, true, true]);
 });
 
 test("on a slow link, the window holds about half a second of writes", () => {
@@ -82,7 +116,8 @@ test("on a slow link, the window holds about half a second of writes", () => {
     runFor(10);
     backlogs.push(seen.sent.length - seen.delivered);
   }
-  expect(Math.max(...backlogs)).toBeLessThan(130);
+  expect(Math.max(...backlogs)).toBeLessThan(250);
+  expect(Math.max(...backlogs.slice(200))).toBeLessThan(130);
   expect(seen.delivered).toBeGreaterThan(1_950);
 });
 
@@ -119,37 +154,60 @@ test("the writes that an earlier leader has not delivered do not block the next 
   const { leaders, seen, add, runFor } = setUp();
   add("lost", WINDOW_BYTES);
   add("next", 10);
-  leaders.update({ term: 1, role: "follower", leader: "n2" });
+  leaders.update({ term: 1, role: "follower", leader: "n1" });
   runFor(100);
   expect(seen.sent).toEqual(["lost"]);
-  leaders.update({ term: 2, role: "follower", leader: "n2" });
+  leaders.update({ term: 2, role: "follower", leader: "n1" });
   runFor(1);
   expect(seen.sent).toEqual(["lost", "next"]);
 });
 
-test("after an overload, writes let renewals reach a new leader first", () => {
+test("a write that was withdrawn does not delay the writes to a new leader", () => {
   const { queue, leaders, seen, add, runFor } = setUp();
   add("lost", WINDOW_BYTES);
-  queue.withdraw(add("late", 10));
+  queue.withdraw(add("late", WINDOW_BYTES));
   add("next", 10);
-  leaders.update({ term: 2, role: "follower", leader: "n3" });
-  // A follower that is behind repeats a refused renewal at the leader after 500 ms.
-  runFor(700);
-  expect(seen.sent).toEqual(["lost"]);
-  runFor(400);
+  leaders.update({ term: 2, role: "follower", leader: "n1" });
+  runFor(1);
   expect(seen.sent).toEqual(["lost", "next"]);
 });
 
-test("writes are reported as late when they fail in the queue, or wait a request timeout", () => {
+test("writes are late if they fail after half a request timeout, or wait a whole one", () => {
   const { queue, seen, add, runFor } = setUp();
   add("first", WINDOW_BYTES);
-  const [hasty, next, patient] = ["hasty", "next", "patient"].map((name) => add(name, 10));
+  const [hasty, patient] = ["hasty", "patient"].map((name) => add(name, 10));
   add("last", 10);
-  runFor(100);
+  runFor(2_400);
   queue.withdraw(hasty);
-  queue.withdraw(next);
-  runFor(900);
+  runFor(100);
   queue.withdraw(patient);
-  runFor(4_800);
-  expect(seen.lateAt).toEqual([100, 1_000, 5_000, 5_500]);
+  runFor(3_300);
+  expect(seen.lateAt).toEqual([2_500, 5_000, 5_500]);
+});
+
+test.each([
+  { bytes: 10, isLate: false },
+  { bytes: WINDOW_BYTES, isLate: true },
+])("writes with short timeouts are late only as a large part of the load: $bytes", (row) => {
+  const { queue, seen, add, runFor, deliverAfter } = setUp();
+  for (let round = 0; round < 50; round++) {
+    add("patient", 3 * WINDOW_BYTES);
+    runFor(600);
+    const hasty = add("hasty", row.bytes, 200);
+    runFor(200);
+    expect(queue.withdraw(hasty)).toBe(true);
+    deliverAfter(0);
+  }
+  expect(seen.lateAt.length > 0).toBe(row.isLate);
+});
+
+test.each([
+  { leader: "n1", forwardsSlowly: false },
+  { leader: "n2", forwardsSlowly: true },
+])("a report of late writes says whether they wait to reach the leader $leader", (row) => {
+  const { queue, seen, add, runFor } = setUp(row);
+  const ticket = add("large", WINDOW_BYTES);
+  runFor(5_000);
+  queue.withdraw(ticket);
+  expect(seen.reports).toEqual([row.forwardsSlowly]);
 });

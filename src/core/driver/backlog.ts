@@ -1,26 +1,57 @@
-/** Connects a node's queue of writes with the state of replication. */
-import type { Clock } from "../../lib/clock.ts";
-import { noteLateWrites } from "../raft/congestion.ts";
+/** Shows which entries have crossed the network. That paces writes, and never commits an entry. */
 import type { Core } from "../raft/core.ts";
-import { deliveredIndex } from "../raft/delivery.ts";
-import type { Index, NodeId } from "../raft/types.ts";
+import { keepsUp } from "../raft/reconfigure.ts";
+import { canTakeOver, deliveredIndex, followersByLog } from "../raft/transfer.ts";
+import { asIndex, type Index, type NodeId } from "../raft/types.ts";
+
+/** The leader's link to one follower. */
+export interface Link {
+  readonly id: NodeId;
+  readonly canVote: boolean;
+  readonly canTakeOver: boolean;
+  readonly keepsUp: boolean;
+  /** Whether entries stay unreceived, or the follower needs a snapshot. */
+  readonly isCongested: boolean;
+  /** The size of the entries that the follower has received in this term. */
+  readonly receivedBytes: number;
+  /** The size of the entries that were sent, and are not yet received. */
+  readonly transitBytes: number;
+}
 
 export class Backlog {
   private readonly core: Core;
-  private readonly clock: Pick<Clock, "now">;
 
-  constructor(core: Core, clock: Pick<Clock, "now">) {
+  constructor(core: Core) {
     this.core = core;
-    this.clock = clock;
   }
 
-  /** The last entry that has crossed the network. It may not be on any disk yet. */
+  /** At the leader, the last entry that a quorum has received. Elsewhere, the last received one. */
   deliveredIndex(): Index {
-    return deliveredIndex(this.core);
+    const { role, log } = this.core;
+    return role.kind === "leader" ? deliveredIndex(this.core, role) : log.lastIndex;
   }
 
-  /** Tells this node, if it leads, that writes wait for too long at a member. */
-  onLateWrites(member: NodeId): void {
-    noteLateWrites(this.core, member, this.clock.now());
+  /** The follower with the longest log comes first. The list is empty unless this node leads. */
+  links(): readonly Link[] {
+    const { core } = this;
+    const { role, now, options } = core;
+    if (role.kind !== "leader") return [];
+    return followersByLog(role).map(([id, progress]) => ({
+      id,
+      canVote: progress.canVote(now, options.electionMs),
+      canTakeOver: canTakeOver(core, role, id),
+      keepsUp: keepsUp(core, role, id),
+      isCongested: progress.isCongested || progress.mode === "snapshot",
+      receivedBytes: progress.receivedBytes,
+      transitBytes: progress.transitBytes,
+    }));
+  }
+
+  largestUncommittedBytes(): number {
+    const { log } = this.core;
+    let largest = 0;
+    for (let index = log.committed + 1; index <= log.lastIndex; index++)
+      largest = Math.max(largest, log.entryAt(asIndex(index)).bytes.length);
+    return largest;
   }
 }

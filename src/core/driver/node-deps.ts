@@ -2,7 +2,6 @@
 import type { Millis, Runtime } from "../../lib/clock.ts";
 import type { Guard } from "../../lib/guard.ts";
 import type { Raft } from "../raft/raft.ts";
-import type { SlowLeaderEvent } from "../raft/slow-leader-state.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { Configuration, Index } from "../raft/types.ts";
 import type { RaftView } from "../raft/view.ts";
@@ -26,7 +25,6 @@ export interface NodeDeps<Result> {
   readonly onConfiguration: (now: CurrentConfiguration) => void;
   /** Called with the duration of each batch of entries that was applied. */
   readonly onApplied?: ((ms: number) => void) | undefined;
-  readonly onSlowLeader?: ((event: SlowLeaderEvent) => void) | undefined;
   readonly beforeProposal?: BeforeProposal | undefined;
 }
 

@@ -6,6 +6,7 @@ import type { Input, Message, Ready, ProposalRefusal } from "../raft/message.ts"
 import { implausibleReason } from "../raft/plausibility.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { ChangeRefusal, ChangeAccepted } from "../raft/reconfigure.ts";
+import type { Handover } from "../raft/role.ts";
 import type { TransferRefusal } from "../raft/transfer.ts";
 import type { ClusterTime, Configuration, Index, NodeId, Position } from "../raft/types.ts";
 import type { Millis } from "../../lib/clock.ts";
@@ -71,7 +72,7 @@ export class RaftNode<Result> {
 
   constructor(deps: NodeDeps<Result>) {
     this.deps = deps;
-    this.backlog = new Backlog(deps.raft.core, deps.runtime);
+    this.backlog = new Backlog(deps.raft.core);
     this.commitRecorder = new CommitRecorder(deps.raft.core, deps.log);
     const bytesOf = (result: Result): number => deps.machine.resultBytes(result);
     this.waiters = new Waiters(bytesOf, deps.guard, deps.resultsBytesMax);
@@ -188,8 +189,9 @@ export class RaftNode<Result> {
   transfer(
     target: NodeId | null,
     done: (result: { readonly target: NodeId } | TransferRefusal) => void,
+    handover?: Handover,
   ): void {
-    this.queueRequest((now) => this.deps.raft.transfer(target, now), done);
+    this.queueRequest((now) => this.deps.raft.transfer(target, now, handover), done);
   }
 
   currentMembers(): CurrentConfiguration {
@@ -368,7 +370,6 @@ export class RaftNode<Result> {
     this.reads.complete(ready);
     const { term } = this.deps.raft.core;
     for (const transfer of ready.snapshotsTo) this.deps.snapshots.sendTo(transfer, term);
-    if (ready.slowLeader !== null) this.deps.onSlowLeader?.(ready.slowLeader);
     if (ready.moreCommitted) this.wake();
     if (ready.tickAt !== null) this.ticker.requestAt(ready.tickAt);
   }

@@ -38,7 +38,6 @@ export interface OpenNodeOptions<Result> extends WalOptions {
   readonly onChange: (now: RaftStatus, before: RaftStatus) => void;
   readonly onConfiguration: (now: CurrentConfiguration) => void;
   readonly onApplied?: (ms: number) => void;
-  readonly onSlowLeader?: NodeDeps<Result>["onSlowLeader"];
   readonly beforeProposal?: NodeDeps<Result>["beforeProposal"];
   readonly onSnapshot: (event: SnapshotEvent) => void;
 }
@@ -215,9 +214,9 @@ function assemble<Result>(
     snapshots: storage.snapshots,
     heal: (damage, done) => snapshots.healFromMemory(damage, done),
   });
-  const { onChange, onConfiguration, onApplied, onSlowLeader } = options;
+  const { onChange, onConfiguration, onApplied } = options;
   const { beforeProposal, resultsBytesMax } = options;
-  const observers = { onChange, onConfiguration, onApplied, onSlowLeader };
+  const observers = { onChange, onConfiguration, onApplied };
   const given = { ...observers, beforeProposal, resultsBytesMax, guard };
   const node = new RaftNode({ raft, log: wal, transport, runtime, machine, snapshots, ...given });
   const segment = must(wal.durable.at(-1), "startup created no segment").sequence;

@@ -3,8 +3,7 @@
  * not against a fixed limit, because all disks of a cluster may be slow. It also measures how
  * long the node has seen no progress, which reveals a stalled leader (takeover.ts).
  *
- * A leader hands over after its disk has lagged for ten election timeouts. Leadership transfers get
- * the same allowance as writes.
+ * Leadership transfers get the same allowance as writes.
  */
 import type { Millis } from "../../lib/clock.ts";
 import type { RaftLog } from "./log.ts";

@@ -6,6 +6,7 @@
  */
 import { assert } from "../../lib/assert.ts";
 import { currentValue } from "../../lib/limit.ts";
+import { timeoutsFor } from "../../lib/timeouts.ts";
 import { AnnouncedTimes } from "./announced-times.ts";
 import { CommitTimer } from "./commit-timer.ts";
 import { ConfigurationHistory } from "./configuration-history.ts";
@@ -19,7 +20,6 @@ import type { RaftOptions, SavedState } from "./options.ts";
 import { type ConfirmedRead, ReadQueue } from "./read-index.ts";
 import { Recovering } from "./recovering.ts";
 import type { Role } from "./role.ts";
-import type { Resignation, SlowLeaderEvent } from "./slow-leader-state.ts";
 import type { Millis } from "../../lib/clock.ts";
 import {
   asIndex,
@@ -61,6 +61,8 @@ export class Core {
   readonly id: NodeId;
   /** The index of the entry that added this node to the cluster, or 0 for a founding member. */
   readonly epoch: Index;
+  /** See `Timeouts.congestionMs`. */
+  readonly congestionMs: number;
   readonly log: RaftLog;
   readonly configurations: ConfigurationHistory;
   readonly reads = new ReadQueue();
@@ -99,7 +101,7 @@ export class Core {
   /** When this node last heard from the leader of this term. */
   heardLeaderAt: Millis | null = null;
   /**
-   * Nodes that have resigned or requested pre-votes in this term. They can never lead it again, so
+   * Nodes that have requested pre-votes in this term. They can never lead it again, so
    * any leader message from them is stale.
    */
   readonly steppedDown = new Set<NodeId>();
@@ -116,7 +118,8 @@ export class Core {
   /** The number of the newest snapshot transfer. */
   transfers = 0;
   missedHeartbeats = 0;
-  resignation: Resignation | null = null;
+  /** Set when this node has stepped down in a forced handover of that term (transfer.ts). */
+  abstention: { readonly term: Term; readonly since: Millis } | null = null;
 
   /** The outputs that the next `drain` will return. */
   outbox: Message[] = [];
@@ -126,7 +129,6 @@ export class Core {
   snapshotsTo: SnapshotTransfer[] = [];
   tickAt: Millis | null = null;
   restore: SnapshotMeta | null = null;
-  slowLeader: SlowLeaderEvent | null = null;
 
   private hardStateChanged = false;
   private durableTerm: Term;
@@ -142,6 +144,7 @@ export class Core {
     this.options = options;
     this.id = options.id;
     this.epoch = memberOf(options.bootstrap, options.id)?.epoch ?? asIndex(0);
+    this.congestionMs = timeoutsFor(options.electionMs).congestionMs;
     this.now = now;
     this.lastTickAt = now;
     this.persistedAt = now;

@@ -6,8 +6,8 @@ import { commitToReadIndex } from "./follower-reads.ts";
 import { ownPromise } from "./lease.ts";
 import type { RaftLog } from "./log.ts";
 import type { MessageOf } from "./message.ts";
-import { abstainsFromCampaign, hasResigned, noteResignation } from "./slow-leader.ts";
 import { isStalledBefore, onTakeoverRequest, pollIfStalled } from "./takeover.ts";
+import { abstainsFromCampaign } from "./transfer.ts";
 import { asIndex, type Index, type NodeId, type Position, type Term } from "./types.ts";
 
 /** Campaigns when the election timer has run out. Candidates use the same timer. */
@@ -76,10 +76,9 @@ export function onHeartbeat(core: Core, m: MessageOf<"heartbeat">): void {
   if (core.isRolledBack) return;
   reportNewWaiters(core, m.from);
   const { recovering } = core;
-  const congested = core.options.isCongested?.(m.from) === true && { isCongested: true };
-  const promise = ownPromise(core);
+  const state = { promise: ownPromise(core), receivedIndex: core.verified };
   if (core.isParticipating)
-    core.reply(m.from, { type: "heartbeatResponse", readSeq: m.readSeq, promise, ...congested });
+    core.reply(m.from, { type: "heartbeatResponse", readSeq: m.readSeq, ...state });
   else if (recovering?.requestIndex === null)
     core.reply(m.from, { type: "recoveryRequest", incarnation: recovering.request.incarnation });
   // This response only shows that the node is alive. Append responses report the real match index.
@@ -161,15 +160,9 @@ export function onTimeoutNow(core: Core, m: MessageOf<"timeoutNow">): void {
   const { role } = core;
   if (role.kind === "leader") return onTakeoverRequest(core, role, m.from);
   if (role.kind !== "follower" || (role.leader !== null && role.leader !== m.from)) return;
-  // A follower's request for a takeover can arrive after this node has resigned.
-  if (hasResigned(core)) return;
+  // A follower's request for a takeover can arrive after this node has stepped down.
+  if (core.abstention?.term === core.term) return;
   if (core.mayCampaign && !core.diskHangsAt(core.now)) campaign(core, true);
-}
-
-/** The leader's backlog still arrives, and must not delay the next election. */
-export function onResigned(core: Core, m: MessageOf<"resigned">): void {
-  noteStepDown(core, m.from);
-  noteResignation(core, m);
 }
 
 /**

@@ -6,7 +6,6 @@
  */
 import { assert, must } from "../../lib/assert.ts";
 import { commitFor, sendCommit } from "./commit-notification.ts";
-import { noteCongestedFollower } from "./congestion.ts";
 import type { Core } from "./core.ts";
 import { type Entry, encodeRecoveryRequest } from "./entry.ts";
 import { limitLease, notePromise, renewLease } from "./lease.ts";
@@ -16,7 +15,6 @@ import { Progress } from "./progress.ts";
 import { quorumReached } from "./quorum.ts";
 import { hasCommittedInTerm, advanceReconfiguration } from "./reconfigure.ts";
 import type { Leader } from "./role.ts";
-import { noteElected, resignFromSlowLink, transferFromSlowDisk } from "./slow-leader.ts";
 import { onTransferTick, stepDown, advanceTransfer } from "./transfer.ts";
 import type { Millis } from "../../lib/clock.ts";
 import { asIndex, type Index, type NodeId } from "./types.ts";
@@ -46,14 +44,8 @@ export function becomeLeader(core: Core): void {
     leaseUntil: core.now,
     mayLease: core.options.leaseMs > 0,
     leaveJointBy: null,
-    diskKeptUpAt: core.now,
-    congestion: null,
-    trial: null,
-    lateWritesAt: Number.NEGATIVE_INFINITY,
-    proposedAt: core.now,
     proposedBytes: 0,
   };
-  noteElected(core);
   // Entries of earlier terms are committed only together with one of this term (§5.4.2), and reads
   // have to wait for that (§6.4 of the thesis). So a leader appends an entry at once.
   core.appendNew("noop", NO_DATA);
@@ -74,9 +66,9 @@ export function onLeaderTick(core: Core, leader: Leader, stalledMs: number): voi
   const silence = core.now - lastQuorumContact(core, leader, core.now);
   if (silence >= core.electionTimer.timeoutMs()) return core.becomeFollower(core.term);
   onTransferTick(core, leader);
+  if (core.role !== leader) return;
   if (core.now > leader.heartbeatAt + core.options.heartbeatMs) core.missedHeartbeats += 1;
   if (core.now >= leader.heartbeatAt) sendHeartbeats(core, leader);
-  resignFromSlowLink(core, leader, stalledMs);
 }
 
 /** When this leader last heard from a quorum. The leader itself counts as `now`. */
@@ -143,7 +135,10 @@ export function onHeartbeatResponse(
   if (progress === null) return;
   notePromise(core, progress, m);
   progress.readAcked = Math.max(progress.readAcked, m.readSeq);
-  if (m.isCongested === true) noteCongestedFollower(core, leader, m.from);
+  if (m.receivedIndex !== undefined) {
+    progress.noteReceived(m.receivedIndex);
+    progress.isCongested = progress.transitMs(core.now) >= core.congestionMs;
+  }
   // Recovery is complete, but the response that reported it was lost. A probe triggers another.
   if (progress.recoveringAs !== null && progress.mode === "replicate")
     progress.probeFrom(progress.nextIndex);
@@ -213,10 +208,8 @@ export function advanceLeader(core: Core, leader: Leader): void {
   advanceReconfiguration(core, leader);
   if (core.role !== leader) return;
   limitLease(core, leader);
-  transferFromSlowDisk(core, leader);
   if (core.reads.hasWaiting && hasCommittedInTerm(core)) startReads(core, leader);
   advanceTransfer(core, leader);
-  if (core.role !== leader) return;
   for (const [peer, progress] of leader.progress) replicate(core, peer, progress);
   if (leader.hedgeAt === null) return;
   if (core.now >= leader.hedgeAt) broadcastHeartbeat(core, leader);
@@ -300,7 +293,7 @@ function sendAppend(core: Core, peer: NodeId, progress: Progress): boolean {
   const last = asIndex(prevIndex + entries.length);
   const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
   if (!progress.hasUnacked || isOverdue(core, progress)) progress.retryAt = nextHeartbeatAt(core);
-  progress.sent(last, bytes);
+  progress.sent(last, bytes, core.now);
   progress.noteCommitSent(asIndex(Math.min(log.committed, last)), core.now);
   return true;
 }
@@ -390,7 +383,7 @@ function noteResponse(core: Core, leader: Leader, from: NodeId): Progress | null
 function pauseUntilResponse(core: Core, progress: Progress): void {
   progress.probeFrom(progress.nextIndex);
   progress.retryAt = nextHeartbeatAt(core);
-  progress.sent(asIndex(progress.nextIndex - 1), 0);
+  progress.sent(asIndex(progress.nextIndex - 1), 0, core.now);
 }
 
 function nextHeartbeatAt(core: Core): Millis {

@@ -2,7 +2,6 @@
 import type { Millis } from "../../lib/clock.ts";
 import type { Entry } from "./entry.ts";
 import type { ConfirmedRead } from "./read-index.ts";
-import type { Series, SlowLeaderEvent } from "./slow-leader-state.ts";
 import type { ClusterTime, HardState, Index, NodeId, SnapshotMeta, Term } from "./types.ts";
 
 /**
@@ -85,9 +84,9 @@ export type MessageBody =
   | {
       readonly type: "heartbeatResponse";
       readonly readSeq: number;
-      /** Whether the follower's messages to the leader wait for the network (congestion.ts). */
-      readonly isCongested?: boolean | undefined;
       readonly promise?: LeasePromise | undefined;
+      /** The last index at which the follower's log matches the leader's, durable or not. */
+      readonly receivedIndex?: Index | undefined;
     }
   /** The response of a recovering node to a heartbeat (recovering.ts). */
   | { readonly type: "recoveryRequest"; readonly incarnation: string }
@@ -96,11 +95,6 @@ export type MessageBody =
    * to the sender. There is no response.
    */
   | { readonly type: "timeoutNow" }
-  /**
-   * The leader has stepped down because its link is slow (slow-leader.ts).
-   * There is no response.
-   */
-  | ({ readonly type: "resigned" } & Series)
   /** The `leaderCommit` of AppendEntries alone. There is no response. */
   | { readonly type: "commit"; readonly commit: Index }
   /** The end of InstallSnapshot: the receiver's driver has stored and verified all chunks. */
@@ -119,8 +113,8 @@ export type Input =
   | { readonly type: "unreachable"; readonly peer: NodeId }
   /** A peer that was unreachable has contacted this node. */
   | { readonly type: "reachable"; readonly peer: NodeId }
-  /** A large message from the peer is still arriving. A request also has its age. */
-  | { readonly type: "arriving"; readonly peer: NodeId; readonly elapsedMs?: number | undefined }
+  /** A large message from the peer is still arriving. */
+  | { readonly type: "arriving"; readonly peer: NodeId }
   /** The leader of `term` has responded to a request for a read index. */
   | { readonly type: "readIndex"; readonly term: Term; readonly index: Index }
   /** A snapshot transfer has ended. */
@@ -179,8 +173,6 @@ export interface Ready {
   readonly snapshotsTo: readonly SnapshotTransfer[];
   /** The time of an extra tick, or null if the next regular tick is soon enough. */
   readonly tickAt: Millis | null;
-  /** Log this. While the leader stays, it repeats with each tick. */
-  readonly slowLeader: SlowLeaderEvent | null;
 }
 
 /** Identifies a snapshot transfer, so that the leader can ignore late reports of earlier ones. */

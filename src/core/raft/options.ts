@@ -37,13 +37,6 @@ export interface RaftOptions {
   readonly readOverlapMs?: number;
   /** Whether clients wait for any commit. If so, the leader announces each commit at once. */
   readonly hasWaiters?: () => boolean;
-  /** Whether messages to the peer wait for the network, as opposed to its disk. */
-  readonly isCongested?: (peer: NodeId) => boolean;
-  /**
-   * What has been sent to the peer, and is not known to have arrived. The transport asks the peer
-   * for a confirmation, so that a later call has a more recent result.
-   */
-  readonly probeBacklog?: (peer: NodeId) => LinkBacklog;
   /** The interval between `tick` inputs. A much longer gap means that the process was paused. */
   readonly tickMs: number;
   /** Limits of one append message. It always holds at least one entry, however large. */
@@ -62,12 +55,6 @@ export interface RaftOptions {
   readonly unappliedEntriesMax: number;
   readonly unappliedBytesMax: number;
   readonly random: Random;
-}
-
-export interface LinkBacklog {
-  readonly bytes: number;
-  /** For how long the oldest of these bytes are known to have waited. */
-  readonly ms: number;
 }
 
 /** How much may be sent to one follower before it acknowledges. */

@@ -42,7 +42,6 @@ export function implausibleReason(core: Core, m: Message): string | null {
     case "preVoteResponse":
     case "recoveryRequest":
     case "timeoutNow":
-    case "resigned":
     case "higherTerm":
       return null;
     default:

@@ -35,6 +35,12 @@ const AWAITED_WINDOWS = 16;
  */
 const COMMIT_PACE: Pace = { intervalMs: 4, burstMs: 8 };
 
+interface SentAppend {
+  readonly last: Index;
+  readonly bytes: number;
+  readonly sentAt: Millis;
+}
+
 /**
  * Invariants: `ackedIndex <= matchIndex < nextIndex`; `inflight` is empty except in `replicate`.
  */
@@ -57,10 +63,12 @@ export class Progress {
   nextIndex: Index;
   /** When the last response arrived. */
   heardAt: Millis;
-  /** Until when the writes that the follower forwards count as slow (congestion.ts). */
-  forwardsSlowlyUntil = 0;
-  /** When the follower last reported that its messages to the leader wait for the network. */
-  congestedAt = Number.NEGATIVE_INFINITY;
+  /** The last entry that the follower has received. It may not be on the follower's disk yet. */
+  receivedIndex: Index = asIndex(0);
+  /** The size of the entries that the follower has received in this term. */
+  receivedBytes = 0;
+  /** Whether the last response to a heartbeat lacked entries that were sent long before. */
+  isCongested = false;
   /** The newest read round that the follower has confirmed. */
   readAcked = 0;
   /** The longest leader lease that the follower allows; null until it responds to a heartbeat. */
@@ -87,7 +95,7 @@ export class Progress {
   readonly lag = new Lag();
   /** Whether a probe is awaiting its response. No other probe is sent before `retryAt`. */
   private waiting = false;
-  private inflight: { readonly last: Index; readonly bytes: number }[] = [];
+  private inflight: SentAppend[] = [];
   private inflightBytes = 0;
 
   constructor(next: Index, now: Millis) {
@@ -152,14 +160,14 @@ export class Progress {
   }
 
   /** Records an append with entries up to `last`. An empty append has `last < nextIndex`. */
-  sent(last: Index, bytes: number): void {
+  sent(last: Index, bytes: number, sentAt: Millis): void {
     if (this.mode === "probe") {
       this.waiting = true;
       return;
     }
     assert(this.mode === "replicate", "cannot append during a snapshot transfer");
     if (last < this.nextIndex) return;
-    this.inflight.push({ last, bytes });
+    this.inflight.push({ last, bytes, sentAt });
     this.inflightBytes += bytes;
     this.nextIndex = asIndex(last + 1);
   }
@@ -185,11 +193,31 @@ export class Progress {
     const isProbeAcked = matchIndex >= this.nextIndex - 1;
     if (matchIndex > this.matchIndex) this.matchIndex = matchIndex;
     if (this.nextIndex <= this.matchIndex) this.nextIndex = asIndex(this.matchIndex + 1);
+    this.noteReceived(matchIndex);
     while (this.inflight[0] !== undefined && this.inflight[0].last <= this.matchIndex) {
       this.inflightBytes -= this.inflight[0].bytes;
       this.inflight.shift();
     }
     if (this.mode === "probe" && isProbeAcked) this.replicate();
+  }
+
+  noteReceived(index: Index): void {
+    for (const { last, bytes } of this.inflight) {
+      if (last > index) break;
+      if (last > this.receivedIndex) this.receivedBytes += bytes;
+    }
+    const sentIndex = Math.min(index, this.nextIndex - 1);
+    this.receivedIndex = asIndex(Math.max(this.receivedIndex, sentIndex));
+  }
+
+  /** The age of the oldest append that the follower has not received. */
+  transitMs(now: Millis): number {
+    return now - (this.inflight.find(({ last }) => last > this.receivedIndex)?.sentAt ?? now);
+  }
+
+  get transitBytes(): number {
+    const unreceived = this.inflight.filter(({ last }) => last > this.receivedIndex);
+    return unreceived.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
   /** Goes back to mode `probe`, from `next` or the first entry that may not match. */
@@ -219,6 +247,8 @@ export class Progress {
 
   private clear(): void {
     this.waiting = false;
+    this.receivedIndex = this.matchIndex;
+    this.isCongested = false;
     this.inflight = [];
     this.inflightBytes = 0;
   }

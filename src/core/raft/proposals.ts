@@ -30,7 +30,6 @@ export function propose(
   if (core.role.kind !== "leader" || isClosed(core, core.role, isUrgent)) return "not_leader";
   // A leader that is being removed never learns whether entries after its removal are committed.
   if (memberOf(core.configuration, core.id) === undefined) return "not_leader";
-  core.role.proposedAt = core.now;
   const bytes = data.reduce((sum, item) => sum + ENTRY_HEADER_BYTES + item.length, 0);
   const proposal = { count: data.length, bytes, isUrgent };
   if (isBusy(core, core.role, proposal)) return "busy";
@@ -46,7 +45,7 @@ export function propose(
  */
 function isClosed({ log }: Core, { transfer }: Leader, isUrgent: boolean): boolean {
   if (transfer === null) return false;
-  return !isUrgent || log.committed >= (transfer.resignation?.backlogEnd ?? 0);
+  return !isUrgent || log.committed >= (transfer.handover?.backlogEnd ?? 0);
 }
 
 /**

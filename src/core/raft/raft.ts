@@ -7,7 +7,6 @@ import { unreachable } from "../../lib/assert.ts";
 import { countOwnVote, onPreVoteResponse, onVoteResponse } from "./candidate.ts";
 import type { MemberChange } from "./change.ts";
 import { awaitCommit } from "./commit-notification.ts";
-import { noteSlowForward } from "./congestion.ts";
 import { Core } from "./core.ts";
 import {
   finishRecovery,
@@ -17,7 +16,6 @@ import {
   onFollowerTick,
   onHeartbeat,
   onPreVote,
-  onResigned,
   onSnapshot,
   onTimeoutNow,
   onVote,
@@ -40,8 +38,7 @@ import { propose } from "./proposals.ts";
 import type { Input, Message, Ready, ProposalRefusal, SnapshotSaved } from "./message.ts";
 import type { RaftOptions, SavedState } from "./options.ts";
 import { changeMembers, type ChangeRefusal, type ChangeAccepted } from "./reconfigure.ts";
-import type { Role } from "./role.ts";
-import { noteResignation } from "./slow-leader.ts";
+import type { Handover, Role } from "./role.ts";
 import { type RaftStatus, statusOf } from "./status.ts";
 import { onArriving } from "./takeover.ts";
 import { startTransfer, stepDown, type TransferRefusal } from "./transfer.ts";
@@ -101,7 +98,6 @@ export class Raft {
         if (core.role.kind === "leader") onReachable(core, core.role, input.peer);
         return;
       case "arriving":
-        noteSlowForward(core, input.peer, input.elapsedMs ?? 0);
         return onArriving(core, input.peer);
       case "readIndex":
         return onReadIndex(core, input.term, input.index);
@@ -139,9 +135,13 @@ export class Raft {
   }
 
   /** Starts a leadership transfer. See `startTransfer`. */
-  transfer(target: NodeId | null, now: Millis): { readonly target: NodeId } | TransferRefusal {
+  transfer(
+    target: NodeId | null,
+    now: Millis,
+    handover?: Handover,
+  ): { readonly target: NodeId } | TransferRefusal {
     this.core.now = now;
-    return startTransfer(this.core, target);
+    return startTransfer(this.core, target, handover);
   }
 
   /** Stops leading. The voter with the longest log is asked to campaign at once. */
@@ -192,7 +192,6 @@ export class Raft {
       readsLost: core.lostReads,
       snapshotsTo: core.snapshotsTo,
       tickAt: core.tickAt,
-      slowLeader: core.slowLeader,
     };
     core.outbox = [];
     core.outboxAfterPersist = [];
@@ -201,7 +200,6 @@ export class Raft {
     core.lostReads = [];
     core.snapshotsTo = [];
     core.tickAt = null;
-    core.slowLeader = null;
     return ready;
   }
 
@@ -249,9 +247,6 @@ export class Raft {
       core.reply(m.from, { type: "voteResponse", granted: false });
     } else if (m.type === "append" || m.type === "heartbeat" || m.type === "snapshot") {
       core.reply(m.from, { type: "higherTerm" });
-    } else if (m.type === "resigned") {
-      // The successor's request for a vote may have taken a faster link.
-      noteResignation(core, m);
     }
   }
 
@@ -273,8 +268,6 @@ export class Raft {
         return onSnapshot(core, m);
       case "timeoutNow":
         return onTimeoutNow(core, m);
-      case "resigned":
-        return onResigned(core, m);
       case "appended":
       case "appendedNonVoting":
         if (role.kind === "leader") onAppended(core, role, m);

@@ -1,6 +1,5 @@
 /** The role of a node in its term, and the state that belongs to that role. */
 import type { Progress } from "./progress.ts";
-import type { Congestion, Period, Series } from "./slow-leader-state.ts";
 import type { Millis } from "../../lib/clock.ts";
 import type { ClusterTime, Index, NodeId } from "./types.ts";
 
@@ -49,15 +48,6 @@ export interface Leader {
   mayLease: boolean;
   /** The deadline for leaving a joint configuration. Null if the leader is not waiting to leave. */
   leaveJointBy: Millis | null;
-  /** The last time at which this node's disk had kept up with the disks of a quorum. */
-  diskKeptUpAt: Millis;
-  congestion: Congestion | null;
-  /** A period without congestion, in which this leader can prove that it is faster. */
-  trial: Period | null;
-  /** When writes were last known to be late at any member (congestion.ts). */
-  lateWritesAt: number;
-  /** When the last proposal arrived, even if it was refused as `busy`. */
-  proposedAt: Millis;
   /** The encoded size of the commands that this leader has appended in its term. */
   proposedBytes: number;
 }
@@ -69,10 +59,13 @@ export interface Transfer {
   readonly until: Millis;
   /** When to send or resend `timeoutNow` to the target. */
   askAt: Millis;
-  /** Set if the leader hands over because of its link (slow-leader.ts). */
-  readonly resignation?: {
-    readonly series: Series;
-    /** The last entry at the start of the transfer. */
-    readonly backlogEnd: Index;
-  };
+  /** `backlogEnd` is the last entry at the start of the transfer. */
+  readonly handover?: Handover & { readonly backlogEnd: Index };
+}
+
+/** Makes a transfer wait for a backlog on a slow link. */
+export interface Handover {
+  readonly timeoutMs: number;
+  /** Whether the leader steps down at the deadline, although the target has not caught up. */
+  readonly isForced: boolean;
 }

@@ -59,6 +59,8 @@ export interface RaftStatus {
    * recovered since it started.
    */
   readonly recoveredIndex: Index | null;
+  /** Whether a quorum commits without this node's disk, and much faster than it. */
+  readonly diskLags: boolean;
   /** Whether the disk has stopped while those of a quorum work, so that the node does not lead. */
   readonly diskHangs: boolean;
   /** The age of the oldest pending write to the log, or 0 if there is none. */
@@ -110,6 +112,7 @@ export function statusOf(core: Core, now: Millis, contactAt: number | null): Raf
     isRecovering: core.recovering !== null,
     isRolledBack: core.isRolledBack,
     recoveredIndex: core.recoveredIndex,
+    diskLags: core.diskLagsAt(now) && core.writingMs(now) >= core.options.heartbeatMs,
     diskHangs: core.diskHangsAt(now),
     writingMs: core.writingMs(now),
     missedHeartbeats: core.missedHeartbeats,

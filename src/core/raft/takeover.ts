@@ -16,10 +16,9 @@
  * never deliver that snapshot. Once a write of the leader has hung for 21 election timeouts, the
  * quorum check ignores such followers. A leader that needs them then steps down.
  */
-import { awaitsCongestedFollowers } from "./congestion.ts";
 import type { Core } from "./core.ts";
 import type { MessageOf } from "./message.ts";
-import { tally } from "./quorum.ts";
+import { isQuorum, tally } from "./quorum.ts";
 import type { Follower, Leader } from "./role.ts";
 import { startTransfer } from "./transfer.ts";
 import type { NodeId, Position } from "./types.ts";
@@ -63,7 +62,18 @@ export function onPollResponse(core: Core, role: Follower, m: MessageOf<"preVote
 export function onTakeoverRequest(core: Core, leader: Leader, from: NodeId): void {
   const isAhead = (leader.progress.get(from)?.ackedIndex ?? 0) > core.log.committed;
   const isStalled = core.commitTimer.stalledMs(core.now) >= core.options.electionMs;
-  // On slow links, some followers are ahead by chance, and their links may be slow too. So the
-  // leader resigns instead, which keeps track of the members that were tried.
-  if (isAhead && isStalled && !awaitsCongestedFollowers(core, leader)) startTransfer(core, from);
+  if (isAhead && isStalled && !awaitsCongestedLinks(core, leader)) startTransfer(core, from);
+}
+
+/**
+ * Whether the leader has a quorum, but only over congested links. Some followers are then ahead by
+ * chance, and their links may be slow too.
+ */
+function awaitsCongestedLinks(core: Core, leader: Leader): boolean {
+  const responding = [...leader.progress].filter(([, progress]) =>
+    progress.canVote(core.now, core.options.electionMs),
+  );
+  const hasQuorum = (followers: typeof responding): boolean =>
+    isQuorum(core.configuration, (id) => id === core.id || followers.some(([each]) => each === id));
+  return hasQuorum(responding) && !hasQuorum(responding.filter(([, each]) => !each.isCongested));
 }

@@ -3,11 +3,14 @@
  * election timeout (§3.10 of the thesis).
  */
 import type { Core } from "./core.ts";
-import { deliveredIndex } from "./delivery.ts";
-import type { Leader } from "./role.ts";
-import type { Handover } from "./slow-leader-state.ts";
+import type { Progress } from "./progress.ts";
+import { quorumReached } from "./quorum.ts";
+import type { Handover, Leader } from "./role.ts";
 import type { Millis } from "../../lib/clock.ts";
-import type { NodeId } from "./types.ts";
+import { asIndex, type Index, type NodeId } from "./types.ts";
+
+/** For how many election timeouts a node lets the others campaign after a forced handover. */
+const ABSTENTION_TIMEOUTS = 10;
 
 /**
  * Why a transfer was refused. `no_target` means that the target is not a voter, has not responded
@@ -23,6 +26,7 @@ export type TransferRefusal = "not_leader" | "in_progress" | "no_target";
 export function startTransfer(
   core: Core,
   target: NodeId | null,
+  handover?: Handover,
 ): { readonly target: NodeId } | TransferRefusal {
   const { role } = core;
   if (role.kind !== "leader") return "not_leader";
@@ -33,42 +37,56 @@ export function startTransfer(
     return role.transfer.target === chosen ? { target: chosen } : "in_progress";
   }
   const timeoutMs = core.electionTimer.timeoutMs(core.commitTimer.allowedMs(core.now));
-  const until = (core.now + timeoutMs) as Millis;
-  role.transfer = { target: chosen, until, askAt: core.now };
+  const until = (core.now + (handover?.timeoutMs ?? timeoutMs)) as Millis;
+  const backlog = handover && { handover: { ...handover, backlogEnd: core.log.lastIndex } };
+  role.transfer = { target: chosen, until, askAt: core.now, ...backlog };
   dropLease(role);
   return { target: chosen };
 }
 
 /**
  * Abandons a transfer that has passed its deadline. The target may still campaign later, which only
- * causes one extra election.
+ * causes one extra election. In a forced handover the leader steps down anyway. Its successor
+ * replaces the entries that it lacks, and none of those is committed.
  */
 export function onTransferTick(core: Core, leader: Leader): void {
   const { transfer } = leader;
-  // slow-leader.ts decides how the transfer of a resignation ends.
-  if (transfer === null || transfer.resignation !== undefined) return;
-  if (core.now >= transfer.until) leader.transfer = null;
+  if (transfer === null || core.now < transfer.until) return;
+  leader.transfer = null;
+  if (transfer.handover?.isForced !== true) return;
+  core.abstention = { term: core.term, since: core.now };
+  stepDown(core, leader, transfer.target);
+}
+
+/** After a forced handover, this node has the longest log, so it would win the next election. */
+export function abstainsFromCampaign(core: Core): boolean {
+  const { abstention, options, electionTimer, commitTimer } = core;
+  if (abstention === null || core.log.lastTerm > abstention.term) return false;
+  const extensionMs = ABSTENTION_TIMEOUTS * options.electionMs + commitTimer.equalDiskMs;
+  return core.now - abstention.since < electionTimer.timeoutMs(extensionMs);
 }
 
 /** Tells the target to campaign as soon as it has the whole log. It could not win any earlier. */
 export function advanceTransfer(core: Core, leader: Leader): void {
   const { transfer } = leader;
   if (transfer === null || core.now < transfer.askAt) return;
-  const { resignation, target } = transfer;
-  if (!hasWholeLog(core, leader, target)) return;
-  if (resignation !== undefined) {
-    // In the next term, followers discard the entries that are still on their way to them. The
-    // successor would have to send those entries again, ahead of all renewals.
-    if (deliveredIndex(core) < resignation.backlogEnd) return;
-    return resign(core, leader, { series: resignation.series, target });
-  }
+  const { handover, target } = transfer;
+  if ((leader.progress.get(target)?.ackedIndex ?? 0) < core.log.lastIndex) return;
+  // In the next term, followers discard the entries that are still on their way to them. The
+  // successor would have to send those entries again, ahead of all renewals.
+  if (handover !== undefined && deliveredIndex(core, leader) < handover.backlogEnd) return;
   transfer.askAt = (core.now + core.options.heartbeatMs) as Millis;
   core.send(target, { type: "timeoutNow" });
 }
 
-export function hasWholeLog(core: Core, leader: Leader, id: NodeId): boolean {
-  const progress = leader.progress.get(id);
-  return progress !== undefined && progress.ackedIndex >= core.log.lastIndex;
+/** The last entry that a quorum has received. It may not be on any disk yet. */
+export function deliveredIndex(core: Core, leader: Leader): Index {
+  const index = quorumReached(core.configuration, (id) => {
+    const progress = leader.progress.get(id);
+    if (progress === undefined) return id === core.id ? core.log.lastIndex : 0;
+    return progress.recoveringAs === null ? progress.receivedIndex : 0;
+  });
+  return asIndex(Math.max(index, core.log.committed));
 }
 
 /** Stops leading at once, and asks a voter to campaign: by default, that with the longest log. */
@@ -81,13 +99,6 @@ export function stepDown(
   core.becomeFollower(core.term);
 }
 
-/** Steps down, and tells the voters which leaders have done so in a row (slow-leader.ts). */
-export function resign(core: Core, leader: Leader, { series, target }: Handover): void {
-  core.resignation = { ...series, term: core.term, at: core.now };
-  for (const id of core.otherVoters) core.send(id, { type: "resigned", ...series });
-  stepDown(core, leader, target);
-}
-
 /**
  * Disables lease reads for the rest of the term. They are unsafe during a transfer, because the
  * target can be elected before the lease expires.
@@ -97,26 +108,25 @@ function dropLease(leader: Leader): void {
   leader.mayLease = false;
 }
 
-/**
- * Prefers voters in mode `replicate`, because a voter that has just stopped is being probed. Among
- * equal logs, the first to acknowledge has the shortest distance or the fastest disk.
- */
-export function mostUpToDate(
-  core: Core,
-  leader: Leader,
-  excluded: readonly NodeId[] = [],
-): NodeId | null {
-  const eligible = [...leader.progress].filter(
-    ([id]) => canTakeOver(core, leader, id) && !excluded.includes(id),
+function mostUpToDate(core: Core, leader: Leader): NodeId | null {
+  const best = followersByLog(leader).find(
+    ([id, { ackedIndex }]) => ackedIndex > 0 && canTakeOver(core, leader, id),
   );
-  const replicating = eligible.filter(([, { mode }]) => mode === "replicate");
-  const [best] = (replicating.length > 0 ? replicating : eligible)
-    .filter(([, { ackedIndex }]) => ackedIndex > 0)
-    .sort(([, a], [, b]) => b.ackedIndex - a.ackedIndex || a.ackedAt - b.ackedAt);
   return best?.[0] ?? null;
 }
 
-function canTakeOver(core: Core, leader: Leader, id: NodeId): boolean {
+/**
+ * Prefers followers in mode `replicate`, because one that has just stopped is being probed. Among
+ * equal logs, the first to acknowledge has the shortest distance or the fastest disk.
+ */
+export function followersByLog(leader: Leader): readonly (readonly [NodeId, Progress])[] {
+  const rankOf = ({ mode }: Progress): number => (mode === "replicate" ? 0 : 1);
+  return [...leader.progress].sort(
+    ([, a], [, b]) => rankOf(a) - rankOf(b) || b.ackedIndex - a.ackedIndex || a.ackedAt - b.ackedAt,
+  );
+}
+
+export function canTakeOver(core: Core, leader: Leader, id: NodeId): boolean {
   const progress = leader.progress.get(id);
   if (progress === undefined || !core.configuration.voters.includes(id)) return false;
   return progress.canVote(core.now, core.options.electionMs) && progress.mode !== "snapshot";

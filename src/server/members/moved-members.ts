@@ -4,7 +4,6 @@ import type { Config } from "../config/config.ts";
 import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import { memberOf } from "../../core/raft/membership.ts";
 import type { NodeId } from "../../core/raft/types.ts";
-import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import type { NodeReport } from "../../net/peer/wire/report-codec.ts";
 import type { NodeComponents } from "../components.ts";
 import type { Log } from "../process/log.ts";
@@ -93,9 +92,9 @@ export function startMemberDiscovery(
 
 /** Asks a peer for the member addresses that it knows. Returns none if the call fails. */
 async function membersKnownTo(
-  { transport }: NodeComponents,
+  { transport, service }: NodeComponents,
   id: NodeId,
 ): Promise<NodeReport["members"]> {
-  const report = await transport.calls.report(id, null, transport.callTimeoutMs).catch(asCallError);
-  return report instanceof PeerCallError ? [] : report.members;
+  const report = await service.reports.fetch(id, transport.callTimeoutMs);
+  return report?.members ?? [];
 }

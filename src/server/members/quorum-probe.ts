@@ -3,7 +3,6 @@ import { isVoter } from "../../core/raft/membership.ts";
 import { isQuorum } from "../../core/raft/quorum.ts";
 import { canVote } from "../../core/raft/status.ts";
 import type { NodeId } from "../../core/raft/types.ts";
-import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import type { NodeComponents } from "../components.ts";
 import { sendHello } from "../peer-transport.ts";
 
@@ -29,13 +28,13 @@ export async function missingForQuorum(parts: Prober, timeoutMs: number): Promis
 
 /** Whether the peer is up and can vote. The hello call also detects a rollback of this node. */
 async function peerCanVote(
-  { transport }: Prober,
+  { transport, service }: Prober,
   peer: NodeId,
   timeoutMs: number,
 ): Promise<boolean> {
   const reply = await sendHello(transport, peer);
   if (reply === null || reply.fresh) return false;
-  const report = await transport.calls.report(peer, null, timeoutMs).catch(asCallError);
+  const report = await service.reports.fetch(peer, timeoutMs);
   // The peer has just responded, so one failed call does not count against it.
-  return report instanceof PeerCallError || report.counts;
+  return report === null || report.counts;
 }

@@ -102,18 +102,17 @@ export class Monitoring {
 
   /** Registers the metrics of the open node. Returns the status report that it serves to peers. */
   watch(parts: NodeComponents): SelfReport {
-    const { service, leaders, opened, transport } = parts;
+    const { service, leaders, opened } = parts;
     this.metrics.register(CLUSTER_METRICS, {
       ...parts,
       hasBackups: this.#config.backupTo !== null,
     });
     const processStatus = () => this.#processStatus(opened);
     const self = new SelfReport({ service, leaders, clock: nodeClock, processStatus });
-    const { calls } = transport;
     this.#overviews = new OverviewCollector({
       service,
       self,
-      calls,
+      reports: service.reports,
       clock: nodeClock,
       timeouts: service.timeouts,
     });

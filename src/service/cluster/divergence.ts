@@ -23,7 +23,7 @@ import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import { type ConsistencyCheck, digestsDiffer } from "./consistency-check.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
-import type { MemberCapacity } from "./quota-manager.ts";
+import type { MemberCapacity } from "./member-reports.ts";
 
 export interface DivergenceDeps {
   readonly node: Pick<RaftNode<unknown>, "status">;

@@ -9,7 +9,7 @@ import { BASE_FORMAT, type ClusterIds, FORMAT, formatOf } from "../../core/kv/fo
 import type { KvStore } from "../../core/kv/store.ts";
 import { membersOf } from "../../core/raft/membership.ts";
 import type { NodeId } from "../../core/raft/types.ts";
-import type { MemberCapacity } from "./quota-manager.ts";
+import type { MemberCapacity } from "./member-reports.ts";
 
 export interface FormatUpgradeDeps {
   readonly node: Pick<RaftNode<unknown>, "submit" | "currentMembers">;

@@ -1,19 +1,19 @@
-/** Forwards client requests to the leader, in batches. */
+/** Forwards reads and renewals to the leader, in batches. */
 import { assert } from "../../lib/assert.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Guard } from "../../lib/guard.ts";
 import { TransientSet } from "../../lib/transient-map.ts";
 import type { ForwardedReads } from "../../core/driver/forwarded-reads.ts";
 import type { ReadProof } from "../../core/driver/read-batches.ts";
-import type { ProposalRefusal } from "../../core/raft/message.ts";
-import type { Index, NodeId, Position } from "../../core/raft/types.ts";
+import type { Index, NodeId } from "../../core/raft/types.ts";
 import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
 import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import { FORWARD_COUNT_MAX } from "../../net/peer/wire/protocol.ts";
+import { type CallLimits, CallSlots } from "./call-slots.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 
 export interface LeaderCallsDeps {
-  readonly calls: Pick<PeerCalls, "forward" | "readIndex">;
+  readonly calls: Pick<PeerCalls, "readIndex">;
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
   readonly guard: Guard;
@@ -22,14 +22,7 @@ export interface LeaderCallsDeps {
 }
 
 /** How requests of one kind are batched into calls. */
-interface BatchPolicy<Request, Reply> {
-  /** The limit on concurrent calls to one leader. Further requests wait for the next call. */
-  readonly callsMax: number;
-  /**
-   * This many concurrent calls start at once. Each further call starts at least `OVERLAP_MS` after
-   * the previous one.
-   */
-  readonly immediateCalls: number;
+interface BatchPolicy<Request, Reply> extends CallLimits {
   /** A call that has reached this size takes no more requests. */
   readonly sizeMax: number;
   sizeOf(request: Request): number;
@@ -38,12 +31,6 @@ interface BatchPolicy<Request, Reply> {
   /** The reply to use when there is no remote leader. */
   readonly notLeader: Reply;
 }
-
-/**
- * On a fast network, a call ends within this time, and the waiting requests share the next one. On
- * a slow network, calls overlap, so that a request does not wait for an earlier round trip.
- */
-const OVERLAP_MS = 2;
 
 interface QueuedRequest<Request, Reply> {
   readonly request: Request;
@@ -55,14 +42,13 @@ export class LeaderCalls<Request, Reply> {
   readonly #deps: Omit<LeaderCallsDeps, "calls">;
   readonly #policy: BatchPolicy<Request, Reply>;
   readonly #waiting = new TransientSet<QueuedRequest<Request, Reply>>();
-  readonly #calls = new Map<NodeId, number>();
+  readonly #slots: CallSlots;
   #isDeferred = false;
-  #lastCallAt = 0;
-  #hasTimer = false;
 
   constructor(deps: Omit<LeaderCallsDeps, "calls">, kind: BatchPolicy<Request, Reply>) {
     this.#deps = deps;
     this.#policy = kind;
+    this.#slots = new CallSlots(deps, kind, () => this.#send());
     deps.leaders.listen(() => this.#send());
   }
 
@@ -96,25 +82,8 @@ export class LeaderCalls<Request, Reply> {
       for (const { done } of all) done(this.#policy.notLeader);
       return;
     }
-    while (this.#waiting.size > 0 && this.#callsTo(leader) < this.#policy.callsMax) {
-      const now = this.#deps.clock.now();
-      const waitMs = this.#lastCallAt + OVERLAP_MS - now;
-      const isImmediate = this.#callsTo(leader) < this.#policy.immediateCalls;
-      if (!isImmediate && waitMs > 0) return this.#sendAfter(waitMs);
-      this.#lastCallAt = now;
-      this.#call(leader, this.#takeBatch()).catch(
-        this.#deps.guard.reporter("a call to the leader"),
-      );
-    }
-  }
-
-  #sendAfter(ms: number): void {
-    if (this.#hasTimer) return;
-    this.#hasTimer = true;
-    this.#deps.clock.after(ms, () => {
-      this.#hasTimer = false;
-      this.#send();
-    });
+    while (this.#waiting.size > 0 && this.#slots.isFree(leader))
+      this.#slots.occupy(leader, this.#call(leader, this.#takeBatch()));
   }
 
   #takeBatch(): readonly QueuedRequest<Request, Reply>[] {
@@ -130,45 +99,11 @@ export class LeaderCalls<Request, Reply> {
   }
 
   async #call(leader: NodeId, taken: readonly QueuedRequest<Request, Reply>[]): Promise<void> {
-    this.#calls.set(leader, this.#callsTo(leader) + 1);
     const requests = taken.map(({ request }) => request);
-    try {
-      const replies = await this.#policy.call(leader, requests);
-      assert(replies.length === taken.length, "a request has no reply");
-      replies.forEach((reply, at) => taken[at]?.done(reply));
-    } finally {
-      // After an exception, requests without a reply fail at their deadlines.
-      this.#calls.set(leader, this.#callsTo(leader) - 1);
-      this.#send();
-    }
+    const replies = await this.#policy.call(leader, requests);
+    assert(replies.length === taken.length, "a request has no reply");
+    replies.forEach((reply, at) => taken[at]?.done(reply));
   }
-
-  #callsTo(leader: NodeId): number {
-    return this.#calls.get(leader) ?? 0;
-  }
-}
-
-/**
- * The log position of a forwarded command, or the reason why it was rejected. After a PeerCallError
- * with `sent`, the leader may or may not have appended the command.
- */
-export type ForwardResult = Position | ProposalRefusal | PeerCallError;
-
-/** Forwards commands. Two calls run at once under load, so that the leader always has work. */
-export function forwardCalls(deps: LeaderCallsDeps): LeaderCalls<Uint8Array, ForwardResult> {
-  return new LeaderCalls<Uint8Array, ForwardResult>(deps, {
-    callsMax: 8,
-    immediateCalls: 2,
-    sizeMax: 4 * 1024 * 1024,
-    sizeOf: (command) => command.length,
-    notLeader: "not_leader",
-    async call(leader, commands) {
-      const call = deps.calls.forward(leader, commands, deps.callTimeoutMs);
-      const reply = await call.catch(asCallError);
-      if (reply instanceof PeerCallError) return commands.map(() => reply);
-      return reply.type === "refused" ? commands.map(() => reply.reason) : reply.positions;
-    },
-  });
 }
 
 export interface ReadIndex {

@@ -4,7 +4,7 @@ import type { NodeId } from "../../core/raft/types.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 
 /** The retry delay. After an election, other nodes need a moment to learn the new leader. */
-const RETRY_MS = 25;
+export const RETRY_MS = 25;
 
 export interface LeaderRequestDeps {
   readonly leaders: LeaderWatch;

@@ -17,7 +17,6 @@ import { isRenewal } from "./renewal-commands.ts";
 
 export type LeaderNode = Pick<
   RaftNode<unknown>,
-  | "backlog"
   | "submit"
   | "awaitCommit"
   | "readIndex"
@@ -40,8 +39,6 @@ export interface ForwardedProposals {
  * Rejects a sender that is being removed, which might never learn the outcome. Throws
  * MalformedError if this version cannot apply a command: once committed, that command would stop
  * every node.
- *
- * A request without proposals reports that writes are late in the sender's queue.
  */
 export async function acceptForward(
   node: LeaderNode,
@@ -50,10 +47,6 @@ export async function acceptForward(
   const isUrgent = proposals.map(validateForwardedCommand).every(isRenewal);
   const { configuration } = node.currentMembers();
   if (!isMemberAfterChange(configuration, from)) return refused(node, "not_leader");
-  if (proposals.length === 0) {
-    node.backlog.onLateWrites(from);
-    return { type: "taken", term: node.status().term, positions: [] };
-  }
   return new Promise((resolve) => {
     const respond = (first: Position | ProposalRefusal): void => {
       if (typeof first === "string") return resolve(refused(node, first));

@@ -2,19 +2,15 @@
  * The settings of all members that affect the others, from their reports. The leader polls them.
  * Other nodes fetch them only to explain a refused write.
  */
-import type { RaftNode } from "../../core/driver/node.ts";
 import { mayGrow } from "../../core/kv/quota.ts";
 import type { KvStore } from "../../core/kv/store.ts";
-import { membersOf } from "../../core/raft/membership.ts";
 import type { NodeId, Term } from "../../core/raft/types.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
-import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
-import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
 import type { SharedSettings } from "../../net/peer/wire/report-codec.ts";
 import { ServiceError } from "../../net/request/errors.ts";
 import { isMuchSmaller } from "./quota-lowering.ts";
-import type { MemberCapacity } from "./quota-manager.ts";
+import { type MemberCapacity, type MemberReports, REFRESH_INTERVAL_MS } from "./member-reports.ts";
 import { retentionWarnings, smallQuotaMessage } from "./settings-messages.ts";
 
 export type { SharedSettings };
@@ -27,9 +23,8 @@ export interface SizeLimits {
 }
 
 export interface MemberSettingsDeps {
-  readonly node: Pick<RaftNode<unknown>, "currentMembers">;
   readonly store: Pick<KvStore, "quota" | "alarms" | "guard">;
-  readonly calls: Pick<PeerCalls, "report">;
+  readonly reports: MemberReports;
   readonly leaders: { readonly self: NodeId };
   readonly clock: Clock;
   readonly timeouts: Pick<Timeouts, "peerMs">;
@@ -38,15 +33,8 @@ export interface MemberSettingsDeps {
   readonly warn?: (line: string) => void;
 }
 
-interface Fetch {
-  readonly at: Millis;
-  readonly done: Promise<void>;
-}
-
 /** How often the leader fetches the settings, unless a member is new or has another capacity. */
 const POLL_INTERVAL_MS = 5_000;
-/** A burst of refused writes causes one call to each member in this time. */
-const FETCH_INTERVAL_MS = 1_000;
 const UNLIMITED: SizeLimits = {
   historyBytes: Number.MAX_SAFE_INTEGER,
   quotaBytes: Number.MAX_SAFE_INTEGER,
@@ -54,11 +42,6 @@ const UNLIMITED: SizeLimits = {
 
 export class MemberSettings {
   readonly #deps: MemberSettingsDeps;
-  /** The last report of each other member. It stays while the member does not respond. */
-  readonly #known = new Map<NodeId, SharedSettings>();
-  /** The last capacity that each member sent to this node as the leader. */
-  #capacities = new Map<NodeId, number>();
-  #lastFetch: Fetch | null = null;
   /** The latest poll of this node as the leader. */
   #poll: { readonly term: Term; readonly at: Millis } | null = null;
   /** The term and the warnings of the latest poll that has ended. */
@@ -74,20 +57,18 @@ export class MemberSettings {
 
   /** Undefined if the member has not responded. */
   of(id: NodeId): SharedSettings | undefined {
-    return id === this.#deps.leaders.self ? this.own : this.#known.get(id);
+    const { leaders, reports } = this.#deps;
+    return id === leaders.self ? this.own : reports.reportOf(id)?.report.settings;
   }
 
   /** Called by the leader in each round. Warns once in a term of each difference in retention. */
   onRound(term: Term, responses: readonly MemberCapacity[]): void {
-    const { clock, store, warn } = this.#deps;
-    this.#capacities = new Map(
-      responses.map(({ id, capacity }) => [id, capacity?.bytes ?? this.#capacities.get(id) ?? 0]),
-    );
+    const { clock, store, reports, warn } = this.#deps;
     const now = clock.now();
     const isChanged = responses.some(
       ({ id, capacity }) => capacity !== null && this.of(id)?.quota.bytes !== capacity.bytes,
     );
-    const intervalMs = isChanged ? FETCH_INTERVAL_MS : POLL_INTERVAL_MS;
+    const intervalMs = isChanged ? REFRESH_INTERVAL_MS : POLL_INTERVAL_MS;
     if (this.#poll?.term === term && now - this.#poll.at < intervalMs) return;
     this.#poll = { term, at: now };
     const compare = (): void => {
@@ -96,16 +77,18 @@ export class MemberSettings {
       for (const line of warnings) if (!logged.includes(line)) warn?.(line);
       this.#polled = { term, warnings };
     };
-    this.#fetch().done.then(compare).catch(store.guard.reporter("the comparison of settings"));
+    reports.refresh().done.then(compare).catch(store.guard.reporter("the comparison of settings"));
   }
 
   /** The largest limits of any member. They are infinite until the leader of `term` has asked. */
   largestLimits(term: Term): SizeLimits {
     if (this.#polled?.term !== term) return UNLIMITED;
+    const { reports } = this.#deps;
     const all = [...this.#all().values()];
+    const capacities = reports.members.map((id) => reports.capacityOf(id)?.capacity.bytes ?? 0);
     return {
       historyBytes: Math.max(0, ...all.map(({ historyBytesMax }) => historyBytesMax)),
-      quotaBytes: Math.max(0, ...this.#capacities.values()),
+      quotaBytes: Math.max(0, ...capacities),
     };
   }
 
@@ -114,14 +97,14 @@ export class MemberSettings {
    * some members. Otherwise null. Resolves by the deadline.
    */
   async explainNoSpace(deadline: Millis): Promise<ServiceError | null> {
-    const { clock, store, timeouts } = this.#deps;
+    const { clock, store, reports, timeouts } = this.#deps;
     if (!mayGrow(store)) return null;
-    const { at, done } = this.#fetch();
+    const { at, done } = reports.refresh();
     // A member that does not respond must not delay each refusal by a whole timeout.
     const until = Math.min(deadline, at + timeouts.peerMs / 2);
     await new Promise<void>((resolve, reject) => {
       const cancel = clock.after(Math.max(0, until - clock.now()), resolve);
-      done.then(resolve, reject).finally(cancel);
+      done.then(() => resolve(), reject).finally(cancel);
     });
     const all = [...this.#all()].map(([id, { quota }]) => ({ id, quota }));
     const largestBytes = Math.max(...all.map(({ quota }) => quota.bytes));
@@ -136,32 +119,10 @@ export class MemberSettings {
   /** The current members whose settings are known. */
   #all(): ReadonlyMap<NodeId, SharedSettings> {
     const all = new Map<NodeId, SharedSettings>();
-    for (const id of new Set([...this.#members(), this.#deps.leaders.self])) {
+    for (const id of new Set([...this.#deps.reports.members, this.#deps.leaders.self])) {
       const settings = this.of(id);
       if (settings) all.set(id, settings);
     }
     return all;
-  }
-
-  #members(): readonly NodeId[] {
-    return membersOf(this.#deps.node.currentMembers().configuration);
-  }
-
-  #fetch(): Fetch {
-    const at = this.#deps.clock.now();
-    if (this.#lastFetch === null || at - this.#lastFetch.at >= FETCH_INTERVAL_MS)
-      this.#lastFetch = { at, done: this.#fetchReports() };
-    return this.#lastFetch;
-  }
-
-  async #fetchReports(): Promise<void> {
-    const { calls, leaders, timeouts } = this.#deps;
-    const others = this.#members().filter((id) => id !== leaders.self);
-    for (const id of this.#known.keys()) if (!others.includes(id)) this.#known.delete(id);
-    const fetchReport = async (id: NodeId): Promise<void> => {
-      const reply = await calls.report(id, null, timeouts.peerMs).catch(asCallError);
-      if (!(reply instanceof PeerCallError)) this.#known.set(id, reply.settings);
-    };
-    await Promise.all(others.map(fetchReport));
   }
 }

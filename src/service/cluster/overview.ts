@@ -2,14 +2,13 @@
  * The status of all nodes, combined from this node's view and the other nodes' reports. Reports are
  * fetched only on demand.
  */
-import type { Clock, Millis } from "../../lib/clock.ts";
+import type { Clock } from "../../lib/clock.ts";
 import { memoizeFor } from "../../lib/memoize.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import { majority } from "../../core/raft/quorum.ts";
 import type { Configuration, NodeId } from "../../core/raft/types.ts";
-import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
-import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import type { NodeEvent, NodeReport } from "../../net/peer/wire/report-codec.ts";
+import type { MemberReports } from "./member-reports.ts";
 import type { ReportedService, SelfReport, StoreTotals } from "./self-report.ts";
 
 /** `no_majority`: writes cannot commit. `degraded`: `text` describes the problems. */
@@ -51,7 +50,7 @@ export interface Overview {
 export interface OverviewDeps {
   readonly service: ReportedService;
   readonly self: SelfReport;
-  readonly calls: Pick<PeerCalls, "report">;
+  readonly reports: Pick<MemberReports, "fetch" | "reportOf">;
   readonly clock: Clock;
   readonly timeouts: Pick<Timeouts, "peerMs">;
 }
@@ -67,8 +66,6 @@ type ReportResult = Pick<MemberOverview, "name" | "isReachable" | "roundTripMs" 
 
 export class OverviewCollector {
   readonly #deps: OverviewDeps;
-  /** When each member last responded to this node. */
-  readonly #respondedAt = new Map<NodeId, Millis>();
 
   /** Resolves within a second, even if other nodes do not respond. */
   readonly read: () => Promise<Overview>;
@@ -114,24 +111,20 @@ export class OverviewCollector {
   }
 
   async #fetchReport(name: NodeId): Promise<ReportResult> {
-    const { service, self, calls, clock } = this.#deps;
+    const { service, self, reports, clock } = this.#deps;
     if (name === service.raftStatus().id) {
       return { name, isReachable: true, roundTripMs: null, report: self.build() };
     }
     const startedAt = clock.now();
     // Half the usual timeout, so that an unreachable member does not delay a one-second refresh.
     const timeoutMs = Math.ceil(this.#deps.timeouts.peerMs / 2);
-    const reply = await calls.report(name, null, timeoutMs).catch(asCallError);
-    if (reply instanceof PeerCallError) {
-      return { name, isReachable: false, roundTripMs: null, report: null };
-    }
-    const now = clock.now();
-    this.#respondedAt.set(name, now);
-    return { name, isReachable: true, roundTripMs: now - startedAt, report: reply };
+    const report = await reports.fetch(name, timeoutMs);
+    const roundTripMs = report === null ? null : clock.now() - startedAt;
+    return { name, isReachable: report !== null, roundTripMs, report };
   }
 
   #silentMs(name: NodeId): number | null {
-    const at = this.#respondedAt.get(name);
+    const at = this.#deps.reports.reportOf(name)?.at;
     return at === undefined ? null : this.#deps.clock.now() - at;
   }
 }

@@ -2,28 +2,23 @@
  * Sets the cluster's quota to the smallest capacity of its members. The leader collects the
  * capacities and writes the quota to the log, so that all nodes reject the same writes. It lowers
  * the quota only as far as quota-lowering.ts allows.
- *
- * If the members whose disks are not known to be low are a quorum, the leader hands over to one of
- * them in two cases:
- * - Its own disk is low. Without room for a snapshot, its log would fill up.
- * - It has led for a request timeout, and reaches no quorum with enough space. Another member may
- *   reach one. Each node tries this at most once a minute.
  */
 import { encodeCommand, type PlainCommand, type Quota } from "../../core/kv/commands/command.ts";
 import { BASE_FORMAT } from "../../core/kv/format.ts";
 import { NO_QUOTA } from "../../core/kv/state.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import type { RaftNode } from "../../core/driver/node.ts";
-import { isQuorum } from "../../core/raft/quorum.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import type { NodeId, Term } from "../../core/raft/types.ts";
 import type { SharedSettings } from "../../net/peer/wire/report-codec.ts";
+import { quorumWithSpace } from "./disk-space.ts";
+import type { MemberCapacity, MemberReports } from "./member-reports.ts";
 import { type LoweredStore, nextQuota } from "./quota-lowering.ts";
 import { smallQuotaMessage } from "./settings-messages.ts";
 
 export interface QuotaManagerDeps {
-  readonly node: Pick<RaftNode<unknown>, "submit" | "status" | "transfer">;
+  readonly node: Pick<RaftNode<unknown>, "submit" | "status">;
   readonly store: LoweredStore & Pick<KvStore, "usedBytes" | "commands" | "format">;
   readonly clock: Clock;
   /** Whether only clients may compact the history. The leader's setting applies. */
@@ -34,14 +29,9 @@ export interface QuotaManagerDeps {
   readonly countsLikeEtcd?: boolean;
   /** See `MemberSettings.of`. */
   readonly memberSettings: { of(id: NodeId): SharedSettings | undefined };
+  readonly reports: Pick<MemberReports, "capacityOf">;
   readonly warn?: (line: string) => void;
-  readonly timeouts: Pick<Timeouts, "absenceMs" | "silenceMs" | "requestMs">;
-}
-
-export interface MemberCapacity {
-  readonly id: NodeId;
-  /** Null if the member did not respond. */
-  readonly capacity: Quota | null;
+  readonly timeouts: Pick<Timeouts, "absenceMs" | "silenceMs">;
 }
 
 type KnownCapacity = Quota & { readonly id: NodeId };
@@ -54,12 +44,10 @@ const FIRST_QUOTA_FACTOR = 1.5;
 
 export class QuotaManager {
   readonly #deps: QuotaManagerDeps;
-  readonly #capacities = new Map<NodeId, { readonly capacity: Quota; readonly at: Millis }>();
   /** The last quota that each member had the capacity for, or else the first one of this term. */
   readonly #accustomed = new Map<NodeId, Quota>();
   #term: Term | null = null;
   #termStartedAt = 0 as Millis;
-  #nextTransferAt = 0;
   /** The last warning about a held quota; null while the quota is not held. */
   #warning: string | null = null;
 
@@ -86,12 +74,11 @@ export class QuotaManager {
     if (!isSameQuota(quota, store.quota)) this.#submit({ type: "quota", ...quota });
   }
 
-  /** Called by the leader in each round, with the responses of all members. */
+  /** Called by the leader in each round, when `reports` has the responses of all members. */
   update(term: Term, responses: readonly MemberCapacity[]): void {
     const { store, clock } = this.#deps;
     const now = clock.now();
     if (term !== this.#term) {
-      this.#capacities.clear();
       this.#term = term;
       this.#termStartedAt = now;
       this.#warning = null;
@@ -99,10 +86,9 @@ export class QuotaManager {
       for (const { id } of responses) this.#accustomed.set(id, store.quota);
     }
     const capacities: KnownCapacity[] = [];
-    for (const { id, capacity } of responses) {
-      if (capacity !== null) this.#capacities.set(id, { capacity, at: now });
-      const known = this.#capacities.get(id);
-      if (known !== undefined && now - known.at < this.#deps.timeouts.absenceMs)
+    for (const { id } of responses) {
+      const known = this.#deps.reports.capacityOf(id);
+      if (known?.term === term && now - known.at < this.#deps.timeouts.absenceMs)
         capacities.push({ ...known.capacity, id });
     }
     this.#noteAccustomed(responses, capacities);
@@ -118,7 +104,7 @@ export class QuotaManager {
     const limits: readonly Quota[] = isComplete ? capacities : [...capacities, quota];
     const smallest = smallestCapacity(limits);
     const largestBytes = Math.max(...limits.map(({ bytes }) => bytes));
-    const isDiskLow = smallest.isDiskLow && !this.#bypassLowDisks(now);
+    const isDiskLow = smallest.isDiskLow && !this.#reachesSpace();
     // An earlier leader may hold the quota for a member that has not responded yet.
     const mayBeHeld = !isComplete && quota.keepsHistory === true;
     const keepsHistory = this.#deps.keepsHistory || mayBeHeld;
@@ -176,33 +162,9 @@ export class QuotaManager {
     this.#warning = line;
   }
 
-  /**
-   * Returns whether this leader reaches a quorum with enough disk space. If such a quorum may
-   * exist, moves leadership into it (docs/DESIGN-NOTES.md#full-disks).
-   */
-  #bypassLowDisks(now: Millis): boolean {
-    const { node, timeouts } = this.#deps;
-    const { id: self, configuration, followers } = node.status();
-    const hasSpace = (id: NodeId): boolean => {
-      const known = this.#capacities.get(id);
-      return known?.capacity.isDiskLow === false && now - known.at < timeouts.silenceMs;
-    };
-    const isLow = (id: NodeId): boolean => this.#capacities.get(id)?.capacity.isDiskLow === true;
-    if (!isQuorum(configuration, (id) => !isLow(id))) return false;
-    const isReached = isQuorum(configuration, hasSpace);
-    // The silent members may simply be down, so another leader is tried only now and then.
-    const isEarly = now - this.#termStartedAt < timeouts.requestMs || now < this.#nextTransferAt;
-    if (!isLow(self) && (isReached || isEarly)) return isReached;
-    const [target] = (followers ?? [])
-      .filter(
-        ({ id, keepsUp }) =>
-          id !== self && keepsUp && hasSpace(id) && configuration.voters.includes(id),
-      )
-      .sort((a, b) => b.matchIndex - a.matchIndex);
-    if (target === undefined) return isReached;
-    this.#nextTransferAt = now + timeouts.absenceMs;
-    node.transfer(target.id, () => {});
-    return isReached;
+  #reachesSpace(): boolean {
+    const { node, reports, timeouts } = this.#deps;
+    return quorumWithSpace(node.status(), reports, timeouts.silenceMs) === "reached";
   }
 
   /**

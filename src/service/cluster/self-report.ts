@@ -3,6 +3,7 @@ import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import { canVote, type RaftStatus } from "../../core/raft/status.ts";
 import type { NodeEvent, NodeReport, UploadClaim } from "../../net/peer/wire/report-codec.ts";
+import type { Placement } from "../placement/placement.ts";
 import type { ConsistencyCheck } from "./consistency-check.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 import type { ClientRequestStats } from "./client-request-stats.ts";
@@ -31,6 +32,7 @@ export interface StoreTotals extends QuotaUsage {
 export interface ReportedService {
   readonly members: Pick<Members, "view">;
   readonly memberSettings: Pick<MemberSettings, "own">;
+  readonly placement: Pick<Placement, "handicaps">;
   readonly load: ClientRequestStats;
   readonly timeouts: Pick<Timeouts, "silenceMs">;
   readonly consistencyCheck: ConsistencyCheck;
@@ -105,6 +107,7 @@ export class SelfReport {
       uploadClaim: service.backups.scheduled?.uploadClaim ?? null,
       members: service.members.view().members.map(({ name, peerUrl }) => ({ name, peerUrl })),
       settings: service.memberSettings.own,
+      handicaps: service.placement.handicaps,
     };
   }
 

@@ -2,7 +2,8 @@
 import { leaseKeyRequirements } from "../../core/kv/auth/authorize.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import { uint64Of } from "../../lib/bytes.ts";
-import type { Millis } from "../../lib/clock.ts";
+import type { Clock, Millis } from "../../lib/clock.ts";
+import type { Timeouts } from "../../lib/timeouts.ts";
 import type { Renewal, RenewalReply } from "../../net/peer/wire/renewal-schemas.ts";
 import type { Call } from "../../net/request/call.ts";
 import { asServiceError } from "../../net/request/errors.ts";
@@ -19,6 +20,8 @@ export type LockTarget = Extract<Renewal["target"], { readonly type: "lock" }> &
 
 export interface LocalRenewalsDeps {
   readonly store: KvStore;
+  readonly clock: Clock;
+  readonly timeouts: Pick<Timeouts, "silenceMs">;
   readonly leaders: LeaderWatch;
   readonly readBarrier: Pick<ReadBarrier, "waitForReadIndex">;
   readonly permissions: Pick<Permissions, "authorize">;
@@ -53,9 +56,11 @@ export class LocalRenewals {
   }
 
   async #write({ author, client, target }: Renewal, deadline: Millis): Promise<RenewalReply> {
-    const { store, permissions, traffic, renewals, renewLock } = this.#deps;
+    const { store, clock, timeouts, permissions, traffic, renewals, renewLock } = this.#deps;
     const call: Call = { deadline, client, author, idempotencyKey: null, mayForward: true };
-    if (target.type === "lock") return renewLock(target, call);
+    // The put outlasts its request, because a retry would conflict with it while it is in the log.
+    const outlasting = Math.max(deadline, clock.now() + timeouts.silenceMs) as Millis;
+    if (target.type === "lock") return renewLock(target, { ...call, deadline: outlasting });
     const id = uint64Of(BigInt(target.id));
     // Renewals from many clients share one command, which is not authorized at apply time.
     permissions.authorize(call, "user", ...leaseKeyRequirements(store, id));

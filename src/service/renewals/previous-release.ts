@@ -19,6 +19,7 @@ export async function acceptRelayedRenewal(
   { term, deadline }: { readonly term: Term; readonly deadline: Millis },
 ): Promise<Renewed | null> {
   const restart = { ...target, keepsTtl: true };
-  const reply = await local.renew({ term, author, client, target: restart }, deadline);
+  const renewal = { term, author, client, idempotencyKey: null, target: restart };
+  const reply = await local.renew(renewal, deadline);
   return reply.type === "lease" || reply.type === "lock" ? reply : null;
 }

@@ -11,7 +11,7 @@ import { toRelayedRenewal } from "./previous-release.ts";
 
 export interface RemoteRenewalsDeps extends Omit<LeaderCallsDeps, "calls"> {
   readonly calls: Pick<PeerCalls, "renew" | "relayRenewals">;
-  readonly timeouts: Pick<Timeouts, "requestMs">;
+  readonly timeouts: Pick<Timeouts, "requestMs" | "silenceMs">;
   readonly isCurrentRelease: (id: NodeId) => boolean;
 }
 
@@ -60,7 +60,7 @@ export class RemoteRenewals {
   }
 
   #call(leader: NodeId, batch: readonly Pending[]): Promise<readonly (RenewalReply | null)[]> {
-    const { calls, clock, timeouts, callTimeoutMs, isCurrentRelease } = this.#deps;
+    const { calls, clock, timeouts, isCurrentRelease } = this.#deps;
     if (!isCurrentRelease(leader)) {
       const relayed = batch.map(({ renewal }) => toRelayedRenewal(renewal));
       return calls.relayRenewals(leader, relayed, timeouts.requestMs);
@@ -70,6 +70,6 @@ export class RemoteRenewals {
       return { ...renewal, timeoutMs: Math.max(0, Math.floor(deadline - now)) };
     });
     const longestMs = Math.max(...requests.map(({ timeoutMs }) => timeoutMs));
-    return calls.renew(leader, requests, longestMs + callTimeoutMs);
+    return calls.renew(leader, requests, longestMs + timeouts.silenceMs);
   }
 }

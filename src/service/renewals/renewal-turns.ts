@@ -1,7 +1,7 @@
 /**
- * Keeps at most one copy of a client's renewal on its way, so that retries add no load to a slow
- * link. A TTL must not start before the request that it confirms, so later copies cannot use the
- * result of the one that is on its way. They share the next one.
+ * Keeps at most one of a client's renewals of a lease or lock on its way, so that retries add no
+ * load to a slow link. A retry with the same idempotency key gets the result of that renewal. Other
+ * requests share the next one, because a TTL must not start before the request that it confirms.
  */
 import type { Millis } from "../../lib/clock.ts";
 import { TransientMap } from "../../lib/transient-map.ts";
@@ -10,40 +10,57 @@ import type { RemoteReply } from "./remote-renewals.ts";
 
 type Send = (renewal: Renewal, deadline: Millis) => Promise<RemoteReply>;
 
-interface Turn extends PromiseWithResolvers<RemoteReply> {
-  /** The latest deadline of the copies that share this turn. */
+/** One renewal, which any number of requests share. */
+interface Turn {
+  readonly reply: PromiseWithResolvers<RemoteReply>;
+  renewal: Renewal;
+  /** The latest deadline of its requests. */
   deadline: Millis;
+  next: Turn | null;
 }
 
 export class RenewalTurns {
   readonly #send: Send;
-  /** Has an entry for each renewal on its way. Its value is null unless further copies wait. */
-  readonly #next = new TransientMap<string, Turn | null>();
+  readonly #running = new TransientMap<string, Turn>();
 
   constructor(send: Send) {
     this.#send = send;
   }
 
   submit(renewal: Renewal, deadline: Millis): Promise<RemoteReply> {
-    const { term, target, author, client } = renewal;
-    const user = typeof author === "string" ? author : author && [author.user, author.authRevision];
-    const token = typeof author === "string" ? undefined : author?.token;
-    const key = JSON.stringify([term, Object.values(target), user, token, client]);
-    if (!this.#next.has(key)) return this.#run(key, renewal, deadline);
-    const turn = this.#next.get(key) ?? { ...Promise.withResolvers<RemoteReply>(), deadline };
-    turn.deadline = Math.max(turn.deadline, deadline) as Millis;
-    this.#next.set(key, turn);
-    return turn.promise;
+    const subject = subjectOf(renewal);
+    const running = this.#running.get(subject);
+    if (running !== undefined && isRetryOf(renewal, running.renewal)) return running.reply.promise;
+    const reply = Promise.withResolvers<RemoteReply>();
+    const turn = running?.next ?? { reply, renewal, deadline, next: null };
+    if (running === undefined) {
+      this.#run(subject, turn);
+    } else {
+      running.next = turn;
+      turn.deadline = Math.max(turn.deadline, deadline) as Millis;
+      if (!isRetryOf(renewal, turn.renewal)) turn.renewal = { ...renewal, idempotencyKey: null };
+    }
+    return turn.reply.promise;
   }
 
-  async #run(key: string, renewal: Renewal, deadline: Millis): Promise<RemoteReply> {
-    this.#next.set(key, null);
-    try {
-      return await this.#send(renewal, deadline);
-    } finally {
-      const turn = this.#next.get(key);
-      this.#next.delete(key);
-      turn?.resolve(this.#run(key, renewal, turn.deadline));
-    }
+  #run(subject: string, turn: Turn): void {
+    this.#running.set(subject, turn);
+    const runNext = (): void => {
+      if (turn.next === null) this.#running.delete(subject);
+      else this.#run(subject, turn.next);
+    };
+    turn.reply.resolve(this.#send(turn.renewal, turn.deadline).finally(runNext));
   }
+}
+
+/** Renewals of different users cannot share a result, because their permissions may differ. */
+function subjectOf({ term, target, author, client }: Renewal): string {
+  const isUser = author !== null && author !== "node";
+  const user = isUser ? [author.user, author.authRevision, author.token] : author;
+  const held = target.type === "lease" ? target.id : [target.name, target.token, target.ttlMs];
+  return JSON.stringify([term, held, user, client]);
+}
+
+function isRetryOf({ idempotencyKey }: Renewal, first: Renewal): boolean {
+  return idempotencyKey !== null && idempotencyKey === first.idempotencyKey;
 }

@@ -29,7 +29,7 @@ import { RenewalTurns } from "./renewal-turns.ts";
 export interface RenewerDeps extends LocalRenewalsDeps, RemoteRenewalsDeps {
   readonly permissions: Pick<Permissions, "authorize" | "currentUserOf">;
   readonly readBarrier: Pick<ReadBarrier, "checkForwarding" | "waitForReadIndex">;
-  readonly timeouts: Pick<Timeouts, "peerMs" | "requestMs">;
+  readonly timeouts: Pick<Timeouts, "peerMs" | "requestMs" | "silenceMs">;
 }
 
 type RenewedOf<Target extends RenewalTarget> = Extract<Renewed, Pick<Target, "type">>;
@@ -115,7 +115,8 @@ export class Renewer {
         const attempt = ++attempts;
         const author = call.author === "node" ? "node" : permissions.currentUserOf(call);
         unconfirmed += 1;
-        const renewal: Renewal = { term, author, client: call.client, target };
+        const { client, idempotencyKey } = call;
+        const renewal: Renewal = { term, author, client, idempotencyKey, target };
         const reply = await this.#turns.submit(renewal, call.deadline);
         if (isNotApplied(reply)) unconfirmed -= 1;
         if (attempt === attempts && !request.isEnded) onReply(reply, term);

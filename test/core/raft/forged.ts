@@ -52,10 +52,9 @@ function forgedBody(random: Prng, target: TargetState): MessageBody {
     () => ({ type: "appendedNonVoting", matchIndex: index() }),
     () => ({ type: "appendRejected", prevIndex: index(), hint: index(), hintTerm: term() }),
     () => ({ type: "heartbeat", commit: index(), readSeq: round() }),
-    () => ({ type: "heartbeatResponse", readSeq: round() }),
+    () => ({ type: "heartbeatResponse", readSeq: round(), receivedIndex: index() }),
     () => ({ type: "recoveryRequest", incarnation: random.pick(["", "x", "y".repeat(200)]) }),
     () => ({ type: "timeoutNow" }),
-    () => ({ type: "resigned", members: votes, failures: round(), backlogBytes: round() }),
     () => ({ type: "commit", commit: index() }),
     () => ({ type: "higherTerm" }),
     () => {

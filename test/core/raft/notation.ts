@@ -171,8 +171,6 @@ function showBody(m: MessageBody): string {
       return ` last=${showPosition(m.meta)} ${showConfiguration(m.meta.configuration)}`;
     case "recoveryRequest":
       return ` as=${m.incarnation}`;
-    case "resigned":
-      return ` members=${m.members.join(",")}`;
     case "higherTerm":
     case "timeoutNow":
       return "";
@@ -195,7 +193,6 @@ export const MESSAGE_TYPES: readonly MessageBody["type"][] = [
   "recoveryRequest",
   "higherTerm",
   "timeoutNow",
-  "resigned",
 ];
 
 /** The message of `type` that the fields of a script's line describe. */
@@ -247,8 +244,6 @@ export function parseBody(type: MessageBody["type"], fields: Fields): MessageBod
       const configuration = parseConfiguration(text("config", "{n1,n2,n3}"));
       return { type, meta: { ...last(), time, configuration } };
     }
-    case "resigned":
-      return { type, members: parseNodes(text("members")), failures: 0, backlogBytes: 0 };
     case "higherTerm":
     case "timeoutNow":
       return { type };

@@ -1,6 +1,5 @@
-/** What a leader appends beyond its limits, and what it knows to have crossed the network. */
+/** What a leader appends beyond its limits. */
 import { expect, test } from "vitest";
-import { deliveredIndex } from "../../../src/core/raft/delivery.ts";
 import { TestLeader } from "./test-leader.ts";
 
 /** Proposes until the leader refuses, and returns how many commands it has appended. */
@@ -20,24 +19,4 @@ test.each([
   const urgent = fill(leader, true);
   expect(urgent).toBeGreaterThan(0);
   expect(urgent).toBeLessThan(ordinary / 3);
-});
-
-test("an entry is delivered when a quorum has read it, although no disk has it", () => {
-  const unread = { n2: 0, n3: 0 };
-  const probeBacklog = (id) => ({ bytes: unread[id], ms: 0 });
-  const leader = new TestLeader("n1,n2,n3", { probeBacklog });
-  const { core } = leader.raft;
-  const first = core.log.lastIndex + 1;
-  for (let count = 0; count < 4; count++) leader.raft.propose([new Uint8Array(10_000)], leader.now);
-  expect(deliveredIndex(core)).toBe(first - 1);
-  leader.drain();
-  const deliveredWith = (n2: number, n3: number) => {
-    Object.assign(unread, { n2, n3 });
-    return deliveredIndex(core) - first + 1;
-  };
-  expect(deliveredWith(Infinity, Infinity)).toBe(0);
-  expect(deliveredWith(41_000, 21_000)).toBe(2);
-  // Only heartbeats are unread.
-  expect(deliveredWith(200, 41_000)).toBe(4);
-  expect(core.log.committed).toBe(first - 1);
 });

@@ -142,6 +142,10 @@ class Script implements ScriptContext {
       this.node(who).jitterMs = Number(ms);
     },
     status: (line) => this.each(line, (machine) => this.status(machine)),
+    lags: (line) =>
+      this.each(line, ({ id, raft }) =>
+        this.print(`${id} ${raft.status(raft.core.now).diskLags ? "lags" : "keeps up"}`),
+      ),
     log: (line) => this.each(line, (machine) => this.showLog(machine)),
   };
 

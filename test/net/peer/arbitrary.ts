@@ -97,17 +97,12 @@ export const byType: Record<Exclude<Message["type"], "snapshot">, fc.Arbitrary<M
   heartbeat: of("heartbeat", { commit: index, readSeq: number, time }),
   heartbeatResponse: of("heartbeatResponse", {
     readSeq: number,
-    isCongested: fc.constantFrom(true, undefined),
     promise: fc.constantFrom({ electionMs: 100_000, leaseMs: 98_019 }, undefined),
+    receivedIndex: fc.option(index, { nil: undefined }),
   }),
   commit: of("commit", { commit: index }),
   higherTerm: of("higherTerm", {}),
   timeoutNow: of("timeoutNow", {}),
-  resigned: of("resigned", {
-    members: fc.subarray([n1, n2, n3]),
-    failures: number,
-    backlogBytes: number,
-  }),
   appendedNonVoting: of("appendedNonVoting", { matchIndex: index }),
   recoveryRequest: of("recoveryRequest", { incarnation: fc.stringMatching(/^[0-9a-f]{0,40}$/) }),
 } as Record<string, fc.Arbitrary<Message>> as never;

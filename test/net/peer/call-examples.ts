@@ -33,6 +33,8 @@ const withProfiles = [
 const alone = configurationOf({ voters: [n1] });
 const configuration = { ...alone, members: [{ ...alone.members[0], profile }] };
 
+const renewal = { term: 7, timeoutMs: 5_000, client: "127.0.0.1", idempotencyKey: null };
+
 /** The first reply of each call is valid for its first request. */
 export const CALL_EXAMPLES = {
   messages: {
@@ -49,14 +51,21 @@ export const CALL_EXAMPLES = {
       message({
         type: "heartbeatResponse",
         readSeq: large,
-        isCongested: undefined,
         promise: undefined,
+        receivedIndex: undefined,
       }),
       message({ type: "commit", commit: 200 }),
       message({ type: "higherTerm" }),
       message({ type: "appendedNonVoting", matchIndex: 4 }),
       message({ type: "recoveryRequest", incarnation: "0123456789abcdef01234567" }),
       message({ type: "timeoutNow" }),
+      message({
+        type: "heartbeatResponse",
+        readSeq: 1,
+        promise: { electionMs: 500, leaseMs: 490 },
+        receivedIndex: 300,
+      }),
+      message({ type: "heartbeatResponse", readSeq: 1, promise: undefined, receivedIndex: 0 }),
     ],
     reply: [],
   },
@@ -131,7 +140,30 @@ export const CALL_EXAMPLES = {
   },
   commitIndex: { request: [null], reply: [0, 2 ** 40] },
   catchUp: { request: [null], reply: [true, false] },
+  lateWrites: { request: [true, false], reply: [true, false] },
   renew: {
+    request: [
+      [
+        { ...renewal, author: "node", target: { type: "lease", id: "7" } },
+        {
+          ...renewal,
+          author: { user: "ann", authRevision: 3 },
+          idempotencyKey: "k1",
+          target: { type: "lock", name: "é/1", token: large, ttlMs: 15_000 },
+        },
+        { ...renewal, author: null, target: { type: "lease", id: "8" } },
+      ],
+    ],
+    reply: [
+      [
+        { type: "lease", ttlMs: 10_000, deadline: large, isTtlLease: false },
+        { type: "lock", key: "locks/a/\xff", owner: "é" },
+        { type: "failed", code: "PERMISSION_DENIED", message: "é may not", retryable: false },
+      ],
+      [{ type: "ended" }, { type: "again" }],
+    ],
+  },
+  relayRenewals: {
     request: [
       [
         { author: null, client: "", target: { type: "lease", id: "18446744073709551615" } },

@@ -41,8 +41,8 @@ export class Member {
   snapshotBytes = 0;
   /** How often its transport has reported lost messages. */
   losses = 0;
-  /** The causes for which it has reported itself as a slow leader. */
-  readonly slowCauses = new Set<string>();
+  /** If set, it receives entries, and acknowledges none. */
+  hasHungDisk = false;
   /** A member that is down ignores all input. */
   isDown = false;
 
@@ -51,13 +51,7 @@ export class Member {
     const bootstrap = initialConfiguration(new Map(ids.map((each) => [each, `http://${each}`])));
     const config = { ...TIMING, name: id, leaseDrift: null } as unknown as Config;
     const options = { ...raftOptions(config, bootstrap), leaseMs: 0, logBytesMax: 2 ** 30 };
-    const isCongested = (peer: NodeId): boolean => this.transport.isCongested(peer);
-    const probeBacklog = (peer: NodeId) => this.transport.probeBacklog(peer);
-    this.raft = new Raft(
-      { ...options, isCongested, probeBacklog, random: new Prng(id) },
-      emptySavedState,
-      now(),
-    );
+    this.raft = new Raft({ ...options, random: new Prng(id) }, emptySavedState, now());
     const { transport, onUnreachable } = lab.transport({
       self: identityOf(id),
       limits: transportLimits(TIMING),
@@ -110,9 +104,11 @@ export class Member {
   }
 
   #drain(): void {
-    const { messages, messagesAfterPersist, write, committed, slowLeader } = this.raft.drain();
-    if (slowLeader !== null) this.slowCauses.add(slowLeader.cause);
-    const all: readonly Message[] = [...messages, ...messagesAfterPersist];
+    const { messages, messagesAfterPersist, write, committed } = this.raft.drain();
+    const all: readonly Message[] = [
+      ...messages,
+      ...(this.hasHungDisk ? [] : messagesAfterPersist),
+    ];
     for (const [to, batch] of Map.groupBy(all, (m) => m.to)) this.transport.send(to, batch);
     for (const { kind, data } of committed)
       if (kind === "command") this.committedBytes += data.length;
@@ -136,8 +132,7 @@ export async function startCluster(size: number, linkOf: Topology): Promise<Narr
   const members = ids.map((id) => new Member(id, ids, lab));
   const ports: number[] = [];
   for (const member of members) {
-    const onArriving = (peer: NodeId, elapsedMs?: number): void =>
-      member.step({ type: "arriving", peer, elapsedMs });
+    const onArriving = (peer: NodeId): void => member.step({ type: "arriving", peer });
     // The timeout of an idle socket runs on the real clock.
     const limits = { headersTimeoutMs: LONG_TIMEOUT_MS };
     const { id, handlers } = member;

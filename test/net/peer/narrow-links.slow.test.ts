@@ -3,6 +3,7 @@
  * peer transport with the default timeouts, on a simulated clock.
  */
 import { describe, expect, test } from "vitest";
+import { Backlog } from "../../../src/core/driver/backlog.ts";
 import { peerServerLimits } from "../../../src/net/peer/serving/peer-server.ts";
 import { type NarrowCluster, startCluster, TIMING } from "./narrow-cluster.ts";
 import { FAST, type Layout, LAYOUTS, Links } from "./narrow-layouts.ts";
@@ -265,17 +266,17 @@ test("a forwarded batch with a small write ends after one request timeout", asyn
   expectUndisturbed(cluster);
 });
 
-test("the transport tells how much of a backlog the peer has yet to read", async () => {
+test("the leader learns which entries of a backlog a follower has received", async () => {
   const links = new Links(ONE, LAYOUTS["a link for each direction of each pair"]);
   await using cluster = await startCluster(3, links.topology);
   const [leader, follower] = cluster.members;
-  const backlog = () => leader.transport.probeBacklog(follower.id);
-  leader.propose(new Uint8Array(250_000));
-  expect(backlog().bytes).toBeGreaterThan(250_000);
+  const link = () => new Backlog(leader.raft.core).links().find(({ id }) => id === follower.id);
+  follower.hasHungDisk = true;
+  for (let count = 0; count < 5; count++) leader.propose(new Uint8Array(50_000));
   await cluster.network.run(1_000);
-  expect(backlog().bytes).toSatisfy((bytes) => bytes > 100_000 && bytes < 200_000);
-  expect(backlog().ms).toBeGreaterThanOrEqual(900);
-  await cluster.network.run(5_000, () => backlog().bytes < 4 * KIB);
+  expect(link().transitBytes).toSatisfy((bytes) => bytes > 100_000 && bytes < 250_000);
+  expect(link().isCongested).toBe(true);
+  await cluster.network.run(5_000, () => link().transitBytes === 0);
   expect(follower.raft.core.log.bytes).toBeGreaterThan(250_000);
-  expect(backlog().bytes).toBeLessThan(4 * KIB);
+  expect(link()).toMatchObject({ transitBytes: 0, isCongested: false });
 });

@@ -27,7 +27,8 @@ test("the join token is not sent to the address of a removed member", async () =
     peers,
     leaders: { leader: null },
     opened: { node: { currentMembers: () => ({ configuration }) } },
-    transport: { calls: { report: async () => ({ members: [] }) } },
+    transport: {},
+    service: { reports: { fetch: async () => ({ members: [] }) } },
   } as unknown as NodeComponents;
   const network = new MockAgent({ enableCallHistory: true });
   network.disableNetConnect();

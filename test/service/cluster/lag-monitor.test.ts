@@ -2,13 +2,14 @@
 import { describe, expect, test } from "vitest";
 import { notifyingSink } from "../../../src/core/watch/notifying-sink.ts";
 import { EVENT_KINDS } from "../../../src/core/watch/selection.ts";
+import { serviceLimits } from "../../../src/service/limits.ts";
 import { ReliableCluster } from "../../verify/sim/reliable-cluster.ts";
 import { leaderOf } from "../../verify/sim/sim-node.ts";
 import { keyFor, linearizable, putOf } from "../lab.ts";
 
-async function start() {
+async function start(limits = {}) {
   const options = { nodes: 3, trailingEntries: 20, repeatPercent: 0, windowMessages: 100 };
-  const cluster = new ReliableCluster("lag", options);
+  const cluster = new ReliableCluster("lag", options, limits);
   const { nodes, events, network } = cluster;
   const serviceOf = (node) => cluster.services.serviceOf(node);
   for (const node of nodes) node.start();
@@ -219,7 +220,8 @@ describe("no watch ends", () => {
   });
 
   test("if all links are so slow that reads time out", async () => {
-    const run = await start();
+    // With the simulator's tiny window, the writes would be late, and the leader would hand over.
+    const run = await start({ writes: serviceLimits(0, {}).writes });
     run.congest(run.nodes, 0.2, 1_500);
     await run.writeFor(50_000);
     expect(run.serviceOf(run.follower).readProbe.isPassing).toBe(false);

@@ -1,12 +1,12 @@
 /** How many calls to the leader run at once, and which requests share one. */
 import { expect, test } from "vitest";
-import { forwardCalls, readIndexCalls } from "../../../src/service/cluster/leader-calls.ts";
+import { readIndexCalls } from "../../../src/service/cluster/leader-calls.ts";
 import { LeaderWatch } from "../../../src/service/cluster/leader-watch.ts";
 import { Guard } from "../../../src/lib/guard.ts";
 import { EventQueue } from "../../verify/sim/events.ts";
 
 /** A follower on a simulated clock, whose leader responds only when the test says so. */
-function follower(create) {
+function follower() {
   const events = new EventQueue();
   const clock = {
     now: () => events.now,
@@ -21,7 +21,7 @@ function follower(create) {
   const call = (_leader, request) =>
     new Promise((respond) => sent.push({ at: events.now, request, respond }));
   const reads = { request: () => ({ builtAt: events.now }), onResponse: () => {} };
-  const calls = create({ calls: { forward: call, readIndex: call }, leaders, clock, guard }, reads);
+  const calls = readIndexCalls({ calls: { readIndex: call }, leaders, clock, guard }, reads);
   const replies = [];
   const submitAt = (times, request) => {
     for (const ms of times) events.after(ms, () => calls.submit(request, (it) => replies.push(it)));
@@ -31,7 +31,7 @@ function follower(create) {
 }
 
 test("a ReadIndex request neither waits for an earlier call nor reuses its result", async () => {
-  const { sent, replies, submitAt } = follower(readIndexCalls);
+  const { sent, replies, submitAt } = follower();
   submitAt([0, 0.5, 1, 10], "quorum");
   expect(sent.map(({ at }) => at)).toEqual([0, 2, 10]);
   expect(sent.map(({ request }) => request.builtAt)).toEqual([0, 2, 10]);
@@ -40,16 +40,10 @@ test("a ReadIndex request neither waits for an earlier call nor reuses its resul
 });
 
 test("a response does not serve a read that is still queued", async () => {
-  const { calls, sent, replies, submitAt } = follower(readIndexCalls);
+  const { calls, sent, replies, submitAt } = follower();
   submitAt([0], "quorum");
   calls.submit("quorum", (reply) => replies.push(reply));
   sent[0].respond({ type: "confirmed", index: 1 });
   await expect.poll(() => sent).toHaveLength(2);
   expect(replies).toHaveLength(1);
-});
-
-test("a follower forwards two calls at once, and up to eight after a delay", () => {
-  const { sent, submitAt } = follower(forwardCalls);
-  submitAt([0, 1, 2, 10, 20, 30, 40, 50, 60, 70], new Uint8Array(1));
-  expect(sent.map(({ at }) => at)).toEqual([0, 1, 3, 10, 20, 30, 40, 50]);
 });

@@ -8,6 +8,7 @@ import type { NodeId, Term } from "../../../src/core/raft/types.ts";
 import type { Millis } from "../../../src/lib/clock.ts";
 import { configFrom } from "../../../src/server/config/config.ts";
 import { sharedSettingsOf } from "../../../src/server/config/shared-settings.ts";
+import { MemberReports } from "../../../src/service/cluster/member-reports.ts";
 import { MemberSettings } from "../../../src/service/cluster/member-settings.ts";
 
 const GIB = 1024 ** 3;
@@ -26,7 +27,7 @@ function viewOf(own, third: object | Promise<never>) {
   const store = new KvStore();
   store.apply(encodeCommand({ type: "format", format: FORMAT }), 1);
   const state = { now: 0, calls: 0, warnings: [] as string[], timers: [] as (() => void)[] };
-  const settings = new MemberSettings({
+  const deps = {
     node: { currentMembers: () => ({ configuration: configurationOf({ voters: IDS }) }) },
     store,
     calls: {
@@ -46,7 +47,9 @@ function viewOf(own, third: object | Promise<never>) {
     timeouts: { peerMs: 1_000 },
     sharedSettings: () => own,
     warn: (line) => state.warnings.push(line),
-  });
+  };
+  const reports = new MemberReports(deps);
+  const settings = new MemberSettings({ ...deps, reports });
   const poll = async (term = 1) => {
     state.now += 5_000;
     const capacity = { bytes: own.quota.bytes, isDiskLow: false };

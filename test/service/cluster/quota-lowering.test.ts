@@ -5,6 +5,7 @@ import { FORMAT } from "../../../src/core/kv/format.ts";
 import { KvStore } from "../../../src/core/kv/store.ts";
 import { configurationOf } from "../../../src/core/raft/membership.ts";
 import type { NodeId, Term } from "../../../src/core/raft/types.ts";
+import { MemberReports } from "../../../src/service/cluster/member-reports.ts";
 import { QuotaManager } from "../../../src/service/cluster/quota-manager.ts";
 import { del, put } from "../../core/kv/fixtures.ts";
 
@@ -25,6 +26,10 @@ class Cluster {
   #term = 0;
   #now = 0;
   #manager!: QuotaManager;
+  readonly #reports = new MemberReports({
+    node: { currentMembers: () => ({ configuration: configurationOf({ voters: IDS }) }) },
+    clock: { now: () => this.#now },
+  });
 
   constructor({ keepsHistory = false, format = FORMAT } = {}) {
     this.apply({ type: "format", format });
@@ -44,6 +49,7 @@ class Cluster {
         submit: ([command]) => this.store.apply(command, 1),
       },
       store: this.store,
+      reports: this.#reports,
       memberSettings: {
         of: (id) => {
           const bytes = this.#capacities[IDS.indexOf(id)];
@@ -66,6 +72,7 @@ class Cluster {
       capacity: bytes === null ? null : { bytes, isDiskLow: false },
     }));
     for (let round = 0; round < 3; round++) {
+      this.#reports.noteCapacities(this.#term as Term, responses);
       this.#manager.update(this.#term as Term, responses);
       this.apply(del("absent"));
     }

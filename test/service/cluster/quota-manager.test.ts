@@ -7,6 +7,7 @@ import { KvStore } from "../../../src/core/kv/store.ts";
 import { configurationOf } from "../../../src/core/raft/membership.ts";
 import type { Millis } from "../../../src/lib/clock.ts";
 import { type NodeId, type Term } from "../../../src/core/raft/types.ts";
+import { MemberReports } from "../../../src/service/cluster/member-reports.ts";
 import { QuotaManager } from "../../../src/service/cluster/quota-manager.ts";
 import { chunksOf, del, put, restore } from "../../core/kv/fixtures.ts";
 
@@ -19,19 +20,28 @@ class Fixture {
   now = 0;
   readonly store = new KvStore();
   readonly members = ["n1", "n2", "n3"] as NodeId[];
-  readonly transfers = [];
+  /** When each member last responded to the leader. */
+  readonly heardAt = new Map<NodeId, number>();
+  readonly reports = new MemberReports({
+    node: { currentMembers: () => ({ configuration: configurationOf({ voters: this.members }) }) },
+    clock: { now: () => this.now },
+  });
   readonly deps = {
     keepsHistory: false,
     isQuotaSet: false,
     memberSettings: { of: () => undefined },
+    reports: this.reports,
     node: {
       status: () => ({
         id: "n1",
+        term,
         unappliedBytes: 0,
         configuration: configurationOf({ voters: this.members }),
-        followers: this.members.map((id, at) => ({ id, matchIndex: at, keepsUp: true })),
+        followers: this.members.map((id) => ({
+          id,
+          lastContactMs: this.now - this.heardAt.get(id),
+        })),
       }),
-      transfer: (target) => this.transfers.push(target),
       submit: (commands: readonly Uint8Array[]) => {
         for (const command of commands) this.store.apply(command, 1);
       },
@@ -48,6 +58,9 @@ class Fixture {
 
   report(capacities: readonly (Quota | null)[], at: Term = term): Quota {
     const responses = capacities.map((each, i) => ({ id: `n${i + 1}` as NodeId, capacity: each }));
+    for (const response of responses)
+      if (response.capacity) this.heardAt.set(response.id, this.now);
+    this.reports.noteCapacities(at, responses);
     this.keeper.update(at, responses);
     return this.store.quota;
   }
@@ -67,15 +80,14 @@ describe("low disks", () => {
   const [ok, low] = [capacity(9), capacity(9, true)];
 
   test.each([
-    ["a follower", [ok, low, ok], false, []],
-    ["the leader", [low, ok, ok], false, ["n3"]],
-    ["two of three members", [low, low, ok], true, []],
-    ["a follower, beside a silent one", [ok, low, null], true, []],
-    ["the leader, beside a silent follower", [low, ok, null], true, ["n2"]],
-  ])("a low disk of %s stops writes only without a quorum", (_, capacities, isLow, transfers) => {
+    ["a follower", [ok, low, ok], false],
+    ["the leader", [low, ok, ok], false],
+    ["two of three members", [low, low, ok], true],
+    ["a follower, beside a silent one", [ok, low, null], true],
+    ["the leader, beside a silent follower", [low, ok, null], true],
+  ])("a low disk of %s stops writes only without a quorum", (_, capacities, isLow) => {
     const fixture = new Fixture();
     expect(fixture.report(capacities).isDiskLow).toBe(isLow);
-    expect(fixture.transfers).toEqual(transfers);
   });
 
   test("a member's space counts until it is unreachable", () => {
@@ -84,19 +96,14 @@ describe("low disks", () => {
     expect(fixture.report([ok, low, null]).isDiskLow).toBe(false);
     fixture.now = 10_000;
     expect(fixture.report([ok, low, null]).isDiskLow).toBe(true);
-    expect(fixture.transfers).toEqual([]);
   });
 
-  test("a leader that reaches no quorum with space lets another member try", () => {
+  test("a member's space counts while only its heartbeats cross a congested link", () => {
     const fixture = new Fixture();
-    fixture.members.push("n4", "n5");
-    fixture.report([ok, low, ok, null, null]);
-    expect(fixture.transfers).toEqual([]);
-    fixture.now = 5_000;
-    fixture.report([ok, low, ok, null, null]);
-    fixture.now += SILENCE_MS - 1;
-    fixture.report([ok, low, ok, null, null]);
-    expect(fixture.transfers).toEqual(["n3"]);
+    fixture.report([ok, low, ok]);
+    fixture.now = 20_000;
+    fixture.heardAt.set("n3", fixture.now);
+    expect(fixture.report([ok, low, null]).isDiskLow).toBe(false);
   });
 });
 

@@ -293,7 +293,6 @@ function isObsolete(m: Message, nodes: readonly NodeState[], terms: number): boo
       return isPast && from.diskTerm === terms;
     case "preVote":
     case "preVoteResponse":
-    case "resigned":
     case "snapshot":
       return false;
   }

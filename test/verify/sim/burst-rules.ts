@@ -11,7 +11,7 @@ const BURST_INTERVAL_MS = 25_000;
 
 /**
  * Only the leader's uplink can carry the usual writes. They succeed again within 30 s of the end of
- * a burst, even if the leader has resigned during it.
+ * a burst, even if the leader has handed over during it.
  */
 export async function burstOnFastLeader(start: () => Promise<LinkCluster>): Promise<LinkCluster> {
   const cluster = await start();

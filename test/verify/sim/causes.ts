@@ -69,7 +69,8 @@ export async function manyLocks(
     const onError = (error: unknown) => error instanceof ServiceError || cluster.errors.push(error);
     const attempt = (at: number) => {
       if (lock.renewedAt >= startedAt) return;
-      locksAt(at)?.renew(lock, LOCK_TTL_MS, cluster.call()).then(onRenewed, onError);
+      const call = { ...cluster.call(), idempotencyKey: String(startedAt) };
+      locksAt(at)?.renew(lock, LOCK_TTL_MS, call).then(onRenewed, onError);
       events.after(HEDGE_MS, () => attempt(at + 1));
     };
     attempt(first);

@@ -13,7 +13,13 @@ const SETTLED_MS = 20_000;
 /** A write needs a few round trips. */
 const RESUME_MS = 500;
 
-export const COMBINED_RULES = [healthyMajority, noHandicap, healthyMajority, failover];
+export const COMBINED_RULES = [
+  healthyMajority,
+  noHandicap,
+  healthyMajority,
+  failover,
+  diskHandicap,
+];
 
 function drawCauses(cluster: LinkCluster, all: readonly string[], counts: number[]): Set<string> {
   const count = cluster.random.pick(counts);
@@ -69,7 +75,9 @@ async function healthyMajority(start: StartCluster): Promise<LinkCluster> {
   if (causes.has("failover")) events.after(random.between(0, 15_000), () => second.stop("power"));
   const bytesPerMs = (3 * BYTES_PER_MS_AND_MBIT) / others.length;
   const timeoutMs = causes.has("short timeouts") ? 800 : TIMEOUT_MS;
-  cluster.writeEvery(20_000 / bytesPerMs, 20_000, clients, timeoutMs);
+  // One write from each node must fill the link for much less than a third of a lock's TTL.
+  const bytes = 80_000 / others.length ** 2;
+  cluster.writeEvery(bytes / bytesPerMs, bytes, clients, timeoutMs);
   const onsetAt = events.now;
   await runChecking(cluster, RECOVERY_MS + SETTLED_MS, checkLocks);
   const failed = writes.filter(({ isStored, isUsual }) => isUsual && isStored === false);
@@ -78,6 +86,26 @@ async function healthyMajority(start: StartCluster): Promise<LinkCluster> {
   const electedAt = cluster.electedAt.map((at) => at - onsetAt);
   const isSettled = electedAt.length <= 3 && electedAt.every((at) => at < RECOVERY_MS);
   assert(isSettled, `the elections did not end: ${electedAt.join(", ")} ms`);
+  return cluster;
+}
+
+/** A leader with a bad disk gives way to a member without a handicap, and that member stays. */
+async function diskHandicap(start: StartCluster): Promise<LinkCluster> {
+  const cluster = await start();
+  const { nodes, leader, random } = cluster;
+  const [second, ...healthy] = nodes.filter((node) => node !== leader);
+  const [low, lagging] = random.pick([
+    [leader, second],
+    [second, leader],
+  ]);
+  cluster.shape(healthy, { ...FAST, delayMs: 10 });
+  cluster.writeEvery(50, 1_000, nodes);
+  lagging.diskFaults.extraSyncMs = () => 400;
+  await cluster.runFor(random.between(0, 2_000));
+  cluster.lowDisks.add(low.id);
+  await cluster.runFor(RECOVERY_MS);
+  assert(healthy.includes(cluster.leader), "a member with a bad disk still leads");
+  assert(cluster.electedAt.length <= 2, `${cluster.electedAt.length} elections for two bad disks`);
   return cluster;
 }
 

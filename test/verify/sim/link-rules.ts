@@ -121,11 +121,11 @@ async function expectRecovery(cluster: LinkCluster, healthy: readonly SimNode[])
 
 /**
  * If all links or disks are equally slow, the cluster stores about as much as one whose leader
- * never learns of congestion. It tries at most one minority of leaders.
+ * never hands over for its link. It tries at most one minority of leaders.
  */
 async function equallySlow(start: StartCluster): Promise<LinkCluster> {
   const [cluster, control] = [await start(), await start()];
-  control.network.reportsCongestion = false;
+  control.services.isMixed = true;
   const cause = await overload(cluster);
   await overload(control);
   const handoversMax = cause === "disks" ? 0 : (cluster.nodes.length - 1) / 2;

@@ -26,12 +26,11 @@ export interface Payload {
 
 export interface PayloadEvents {
   readonly onArrived: () => void;
-  /** Called repeatedly while its bytes arrive, with the time since the first. */
-  readonly onArriving: (elapsedMs: number) => void;
+  /** Called repeatedly while its bytes arrive. */
+  readonly onArriving: () => void;
 }
 
 interface Queued extends Payload, PayloadEvents {
-  readonly sentAt: number;
   leftBytes: number;
   steps: number;
 }
@@ -62,17 +61,14 @@ export class SimLinks {
     const name = `${from}>${to} ${payload.lane === "request" ? this.#requests++ : payload.lane}`;
     if (this.#busy.size === 0) this.#events.after(STEP_MS, () => this.#step());
     const connection = this.#busy.get(name) ?? { from, to, queue: [] };
-    const sentAt = this.#events.now;
-    connection.queue.push({ ...payload, sentAt, leftBytes: payload.bytes, steps: 0 });
+    connection.queue.push({ ...payload, leftBytes: payload.bytes, steps: 0 });
     this.#busy.set(name, connection);
   }
 
-  /** What has not yet arrived on the main stream, and the age of its oldest message. */
-  backlog(from: NodeId, to: NodeId): { readonly bytes: number; readonly ms: number } {
+  /** What has not yet arrived on the main stream. */
+  backlogBytes(from: NodeId, to: NodeId): number {
     const queue = this.#busy.get(`${from}>${to} main`)?.queue ?? [];
-    const { now } = this.#events;
-    const bytes = queue.reduce((sum, { leftBytes }) => sum + leftBytes, 0);
-    return { bytes, ms: now - (queue[0]?.sentAt ?? now) };
+    return queue.reduce((sum, { leftBytes }) => sum + leftBytes, 0);
   }
 
   #shapeOf(id: NodeId): LinkShape {
@@ -122,7 +118,7 @@ export class SimLinks {
       this.#busy.delete(name);
       this.#events.after(0, pending.limit.onExpired);
     } else if (pending.steps % PROGRESS_STEPS === 0) {
-      this.#events.after(0, () => pending.onArriving(elapsedMs));
+      this.#events.after(0, () => pending.onArriving());
     }
   }
 }

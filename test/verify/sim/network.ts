@@ -5,7 +5,6 @@
 import type { Transport } from "../../../src/core/driver/interfaces.ts";
 import type { ChunkResponse, SnapshotChunk } from "../../../src/core/driver/incoming-snapshot.ts";
 import type { Message } from "../../../src/core/raft/message.ts";
-import type { LinkBacklog } from "../../../src/core/raft/options.ts";
 import type { NodeId, Term } from "../../../src/core/raft/types.ts";
 import { messageBytes } from "../../../src/net/peer/wire/codec.ts";
 import {
@@ -25,7 +24,7 @@ export interface Receiver {
   /** `sender` is the identity that the sender claims. */
   receive(message: Message, sender: Sender): void;
   /** A large message or request from the peer is still arriving. */
-  arriving(peer: NodeId, elapsedMs: number): void;
+  arriving(peer: NodeId): void;
   /** Calls `handle` once the sender of a peer call is admitted. */
   admit(sender: Sender, handle: () => void): void;
   /** Handles the hello that peers send every second. */
@@ -55,8 +54,6 @@ const SNAPSHOT_TIMEOUT_MS = 500;
 const SNAPSHOT_TRIES = 3;
 const SNAPSHOT_REPEATS_MAX = 8;
 const MINUTE_MS = 60_000;
-/** With this delay, a real stream always has two pings on their way. */
-const CONGESTED_MS = 1_000;
 const SMALL_CALL: Payload = { bytes: 100, lane: "responses" };
 
 export class SimNetwork {
@@ -69,8 +66,6 @@ export class SimNetwork {
   private readonly machines = new Map<NodeId, number>();
   /** If set, bandwidth and fixed delays replace the random delays, losses and duplicates. */
   links: SimLinks | null = null;
-  /** If false, leaders learn nothing of congested links. */
-  reportsCongestion = true;
   private cut = new Set<string>();
   /** The time until which each stalled link delays its messages. */
   private clogs = new Map<string, number>();
@@ -170,20 +165,9 @@ export class SimNetwork {
     }
   }
 
-  isCongested(from: NodeId, to: NodeId): boolean {
-    return this.reportsCongestion && (this.links?.backlog(from, to).ms ?? 0) >= CONGESTED_MS;
-  }
-
-  /** Without limited links, the transport knows nothing, and only acknowledgements count. */
-  probeBacklog(from: NodeId, to: NodeId): LinkBacklog {
-    if (this.links === null) return { bytes: Number.POSITIVE_INFINITY, ms: 0 };
-    const { bytes, ms } = this.links.backlog(from, to);
-    return { bytes, ms: this.reportsCongestion ? ms : 0 };
-  }
-
   private overtakes(message: Message): boolean {
     if (this.links === null || !(isHeartbeat(message) || isUrgent(message))) return false;
-    return this.links.backlog(message.from, message.to).bytes >= BACKLOG_BYTES;
+    return this.links.backlogBytes(message.from, message.to) >= BACKLOG_BYTES;
   }
 
   /** Delivers a message zero, one or two times. `once` disables duplicates. */
@@ -196,10 +180,7 @@ export class SimNetwork {
     const { random, options } = this;
     const way = { from, to, arrive };
     if (this.links !== null) {
-      const onArriving = (elapsedMs: number) => {
-        const isTimed = this.reportsCongestion && payload.lane === "request";
-        this.receivers.get(to)?.arriving(from, isTimed ? elapsedMs : 0);
-      };
+      const onArriving = () => this.receivers.get(to)?.arriving(from);
       const onArrived = () => this.carry(way, 0);
       return this.links.send(from, to, { ...payload, onArriving, onArrived });
     }

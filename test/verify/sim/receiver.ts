@@ -46,7 +46,7 @@ export function createReceiver(deps: ReceiverDeps): Receiver {
     });
   return {
     receive: (message, sender) => hear(sender, () => node.receive([message])),
-    arriving: (peer, elapsedMs) => run(() => node.enqueue({ type: "arriving", peer, elapsedMs })),
+    arriving: (peer) => run(() => node.enqueue({ type: "arriving", peer })),
     admit: hear,
     hello: (sender) => hear(sender, () => {}),
     refused: ({ incarnation, since, start }) =>

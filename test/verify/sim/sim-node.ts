@@ -206,8 +206,6 @@ export class SimNode {
         id: this.id,
         bootstrap: this.bootstrap,
         leaseMs,
-        isCongested: (peer: NodeId) => deps.network.isCongested(this.id, peer),
-        probeBacklog: (peer: NodeId) => deps.network.probeBacklog(this.id, peer),
       },
       random: new Prng(`${deps.seed}/raft/${this.id}/${generation}`),
       snapshots: {
@@ -228,9 +226,6 @@ export class SimNode {
         logWallClock?.(raft, now);
       },
       onConfiguration: () => {},
-      onSlowLeader: ({ cause, successor }) => {
-        if (successor !== null) this.trace(`${this.id} slow ${cause}, hands over to ${successor}`);
-      },
       onChange: (now: RaftStatus, before: RaftStatus) => this.onChange(now, before),
       onSnapshot: (event: SnapshotEvent) => {
         this.trace(`${this.id} snapshot ${JSON.stringify(event)}`);

@@ -106,6 +106,7 @@ export class SimServices {
       formatOf: () => FORMAT,
       isCurrentRelease: () => !this.isMixed,
       wallClock: this.deps.wallClock && (() => this.deps.wallClock(node)),
+      warn: (line) => node.trace(`${node.id} ${line}`),
       audit: null,
       signedTokens: null,
     });
@@ -160,12 +161,7 @@ export class SimServices {
     return {
       status: () => node.status(),
       clusterTime: () => node.clusterTime(),
-      backlog: {
-        deliveredIndex: () => node.backlog.deliveredIndex(),
-        onLateWrites: (member) => {
-          if (this.deps.network.reportsCongestion) node.backlog.onLateWrites(member);
-        },
-      },
+      backlog: node.backlog,
       submit: (data, taken, isUrgent) => node.submit(data, this.settles(taken), isUrgent),
       whenApplied: (position, done) =>
         node.whenApplied(
@@ -176,7 +172,7 @@ export class SimServices {
       forwardedReads: node.forwardedReads,
       whenReached: (index, done) => node.whenReached(index, this.settles(done)),
       change: (changes, taken) => node.change(changes, this.settles(taken)),
-      transfer: (target, begun) => node.transfer(target, this.settles(begun)),
+      transfer: (target, begun, handover) => node.transfer(target, this.settles(begun), handover),
       currentMembers: () => node.currentMembers(),
       entryStatus: (position) => node.entryStatus(position),
       awaitCommit: (peer, index) => node.awaitCommit(peer, index),
@@ -237,13 +233,17 @@ export class SimServices {
         call(peer, timeoutMs, () =>
           this.serviceOf(this.nodes.get(peer)).renewer.acceptRelayed(renewals),
         ),
+      lateWrites: (peer, forwardsSlowly, timeoutMs) =>
+        call(peer, timeoutMs, async () =>
+          this.serviceOf(this.nodes.get(peer)).placement.onLateWrites(node.id, forwardsSlowly),
+        ),
       catchUp: () => Promise.reject(new Error("simulated clients never change permissions")),
       digest: (peer, request, timeoutMs) =>
         call(peer, timeoutMs, (_asked, consistencyCheck) => consistencyCheck.respond(request)),
       report: (peer, _request, timeoutMs) =>
         call(peer, timeoutMs, async () => {
-          const { memberSettings } = this.serviceOf(this.nodes.get(peer));
-          return { settings: memberSettings.own } as NodeReport;
+          const { memberSettings, placement } = this.serviceOf(this.nodes.get(peer));
+          return { settings: memberSettings.own, handicaps: placement.handicaps } as NodeReport;
         }),
     };
   }

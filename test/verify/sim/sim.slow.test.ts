@@ -75,6 +75,14 @@ test.each(sized([1, 2, 4], [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]))(
   },
 );
 
+test.each(sized([1, 24, 30, 31], [1, 2, 3, 4, 5, 16, 20, 24, 30, 31, 32, 38, 40]))(
+  "combined seed %i: leadership settles, writes resume, and locks are kept",
+  async (seed) => {
+    const run = await runScenario(scenarioOf(`causes-${seed}`), { trace: false });
+    expect(run.kind === "failure" ? run.error : "").toBe("");
+  },
+);
+
 test("a seed always produces the same trace, and different seeds differ", async () => {
   const hashes = new Set();
   for (const seed of sized(["1"], ["1", "2", "17", "a seed can be any text"])) {

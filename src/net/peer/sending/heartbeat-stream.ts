@@ -36,7 +36,6 @@ const URGENT_TYPES: ReadonlySet<Message["type"]> = new Set([
   "vote",
   "voteResponse",
   "timeoutNow",
-  "resigned",
 ]);
 
 export function isHeartbeat({ type }: Message): boolean {

@@ -27,7 +27,7 @@ import type { Random } from "../../../lib/random.ts";
 import { isPlainName } from "../../../lib/text.ts";
 import { timeoutsFor } from "../../../lib/timeouts.ts";
 import type { Message } from "../../../core/raft/message.ts";
-import type { LinkBacklog, RaftOptions } from "../../../core/raft/options.ts";
+import type { RaftOptions } from "../../../core/raft/options.ts";
 import type { NodeId } from "../../../core/raft/types.ts";
 import type { OvertakingLimits } from "./heartbeat-stream.ts";
 import type { Identity, KnownPeer, RefusalCode } from "../wire/identity.ts";
@@ -124,8 +124,6 @@ interface Peer {
   snapshot: SnapshotStream | null;
 }
 
-const UNKNOWN_BACKLOG: LinkBacklog = { bytes: Number.POSITIVE_INFINITY, ms: 0 };
-
 /** Each peer has its own connections, queue and backoff, so a hung peer delays no other. */
 export class HttpTransport {
   readonly calls: PeerCalls;
@@ -173,16 +171,6 @@ export class HttpTransport {
    */
   retryNow(peer: NodeId): boolean {
     return this.#peers.get(peer)?.messages.retryNow() ?? false;
-  }
-
-  /** Whether messages to the peer wait for the network. */
-  isCongested(peer: NodeId): boolean {
-    return this.#peers.get(peer)?.link.openStream?.isCongested ?? false;
-  }
-
-  /** See `RaftOptions.probeBacklog`. */
-  probeBacklog(peer: NodeId): LinkBacklog {
-    return this.#peers.get(peer)?.messages.probeBacklog() ?? UNKNOWN_BACKLOG;
   }
 
   /** Sends a snapshot file, and cancels any other to this peer. Calls `done` once. */

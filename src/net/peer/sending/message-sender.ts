@@ -4,9 +4,8 @@
  */
 import type { Dispatcher } from "undici";
 import type { Message } from "../../../core/raft/message.ts";
-import type { LinkBacklog } from "../../../core/raft/options.ts";
 import { Backoff, type BackoffOptions } from "./backoff.ts";
-import { encodeMessages } from "../wire/codec.ts";
+import { encodeMessages, forPreviousRelease } from "../wire/codec.ts";
 import { HeartbeatStream, type OvertakingLimits } from "./heartbeat-stream.ts";
 import { Outbox, type OutboxLimits } from "./outbox.ts";
 import { PeerCallError, type PeerLink } from "./peer-link.ts";
@@ -96,12 +95,6 @@ export class MessageSender {
     return hasFailed;
   }
 
-  /** Returns null without an open stream, because nothing is then known to arrive. */
-  probeBacklog(): LinkBacklog | null {
-    const backlog = this.#options.link.openStream?.probeBacklog();
-    return backlog === undefined ? null : { ...backlog, bytes: backlog.bytes + this.#outbox.bytes };
-  }
-
   stats(): MessageStats {
     return {
       batches: this.#batches,
@@ -127,7 +120,8 @@ export class MessageSender {
   }
 
   #encode(batch: readonly Message[]): Uint8Array {
-    const body = encodeMessages(batch);
+    const isCurrent = this.#options.link.release === "current";
+    const body = encodeMessages(isCurrent ? batch : batch.map(forPreviousRelease));
     this.#bytes += body.length;
     return body;
   }

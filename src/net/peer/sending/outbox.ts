@@ -19,6 +19,7 @@ export class Outbox {
   #queue: Message[] = [];
   #bytes = 0;
   #dropped = 0;
+  #term = 0;
 
   constructor(limits: OutboxLimits) {
     this.#limits = limits;
@@ -26,10 +27,6 @@ export class Outbox {
 
   get length(): number {
     return this.#queue.length;
-  }
-
-  get bytes(): number {
-    return this.#bytes;
   }
 
   /** The total number of messages dropped because the queue was full. */
@@ -41,8 +38,9 @@ export class Outbox {
     const bytes = messageBytes(message);
     assert(bytes <= MESSAGES_BODY_BYTES_MAX, "an append exceeds the body size limit");
     if (this.#supersede(message)) return;
-    // The peer would reject these appends, after they have taken the slow link for long.
-    if (message.type === "resigned") this.dropAppends();
+    // The peer would reject appends of an earlier term, after they have taken a slow link for long.
+    if (message.term > this.#term) this.dropAppends();
+    this.#term = Math.max(this.#term, message.term);
     this.#queue.push(message);
     this.#bytes += bytes;
     while (this.#isOverLimit()) this.#drop();

@@ -11,7 +11,6 @@
  */
 import type { Duplex } from "node:stream";
 import { MalformedError } from "../../../lib/bytes.ts";
-import type { LinkBacklog } from "../../../core/raft/options.ts";
 import type { Histogram } from "../../../lib/histogram.ts";
 import { TransientMap } from "../../../lib/transient-map.ts";
 import {
@@ -23,14 +22,7 @@ import {
   writeFrame,
 } from "../wire/frames.ts";
 import { PostError } from "./post.ts";
-import {
-  HANDLED,
-  MESSAGES_FRAME,
-  PING,
-  PROGRESS,
-  PROGRESS_BYTES_MIN,
-  REFUSED,
-} from "../wire/protocol.ts";
+import { HANDLED, MESSAGES_FRAME, PING, PROGRESS, REFUSED } from "../wire/protocol.ts";
 
 export interface PeerStreamOptions {
   readonly socket: Duplex;
@@ -82,8 +74,6 @@ export class PeerStream {
   #pinged = 0;
   #read = 0;
   #pingedAt = Number.NEGATIVE_INFINITY;
-  /** When the pings that await their response were sent, in order. */
-  readonly #pendingPings: number[] = [];
   /** Set while a sender waits for room in the window. */
   #window: PromiseWithResolvers<void> | null = null;
   /** Whether this node is closing the stream. */
@@ -122,20 +112,6 @@ export class PeerStream {
     return this.#written - this.#read;
   }
 
-  /** Whether the window is full, or a ping has not reached the peer before the next was sent. */
-  get isCongested(): boolean {
-    return this.#window !== null || this.#pendingPings.length > 1;
-  }
-
-  /** Returns the current backlog. Unless a ping is on its way, sends one to learn when it ends. */
-  probeBacklog(): LinkBacklog {
-    const bytes = this.unreadBytes;
-    const [oldestPingAt] = this.#pendingPings;
-    if (oldestPingAt !== undefined) return { bytes, ms: performance.now() - oldestPingAt };
-    if (bytes >= PROGRESS_BYTES_MIN) void this.ping();
-    return { bytes, ms: 0 };
-  }
-
   /** Sends messages. Returns null if more can be sent, or else a promise to wait for first. */
   send(body: Uint8Array): Promise<void> | null {
     this.#write({ kind: MESSAGES_FRAME, id: 0, body });
@@ -168,10 +144,8 @@ export class PeerStream {
     const end = this.#written;
     this.#pinged = end;
     this.#pingedAt = sentAt;
-    this.#pendingPings.push(sentAt);
     try {
       await response;
-      this.#pendingPings.shift();
       this.#onProgress(end);
       const now = performance.now();
       roundTrips?.observe(now, now - sentAt);

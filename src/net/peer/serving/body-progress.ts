@@ -22,13 +22,12 @@ const BODY_STEP_BYTES = 16 * KIB;
 export function watchBodies(
   server: Server,
   { requestTimeoutMs, progressMs }: BodyLimits,
-  onArriving: (request: IncomingMessage, elapsedMs: number) => void,
+  onArriving: (request: IncomingMessage) => void,
 ): void {
   server.on("request", (request: IncomingMessage, response: ServerResponse) => {
     const { socket } = request;
     let seenBytes = socket.bytesRead;
-    const startedAt = performance.now();
-    let step = { bytes: seenBytes, at: startedAt };
+    let step = { bytes: seenBytes, at: performance.now() };
     const timer = setInterval(() => {
       if (request.complete || socket.destroyed) return clearInterval(timer);
       const { bytesRead } = socket;
@@ -39,7 +38,7 @@ export function watchBodies(
       if (bytesRead === seenBytes || response.headersSent) return;
       seenBytes = bytesRead;
       if (request.headers["te"] === WANTS_PROGRESS) response.writeProcessing();
-      onArriving(request, now - startedAt);
+      onArriving(request);
     }, progressMs).unref();
     request.once("close", () => {
       if (request.complete) clearInterval(timer);

@@ -56,7 +56,7 @@ export interface PeerServerOptions extends PeerRequestDeps {
   /** Called with the number of bytes that a node has sent on a stream. */
   readonly onReceived: (from: NodeId, bytes: number) => void;
   /** Called repeatedly while a member's message or request takes long to arrive. */
-  readonly onArriving: (from: NodeId, elapsedMs?: number) => void;
+  readonly onArriving: (from: NodeId) => void;
 }
 
 export interface PeerServerLimits extends BodyLimits {
@@ -102,9 +102,9 @@ export interface PeerServer {
 export function createPeerServer(options: PeerServerOptions): PeerServer {
   const { self, limits } = options;
   assert(isPlainName(self.cluster), "invalid cluster name");
-  const { app, listener, trust } = createServer(limits, options.requests, (request, ms) => {
+  const { app, listener, trust } = createServer(limits, options.requests, (request) => {
     const sender = BULK_PATHS.has(request.url) ? checkSender(request.headers) : null;
-    if (sender !== null && "from" in sender) options.onArriving(sender.from, ms);
+    if (sender !== null && "from" in sender) options.onArriving(sender.from);
   });
   app.decorateRequest(SENDER, null);
   app.addHook("onRequest", (request, reply, done) => {
@@ -171,7 +171,7 @@ export function createJoiningServer(
 function createServer(
   limits: PeerServerLimits,
   requests: RequestLayer,
-  onArriving: (request: IncomingMessage, elapsedMs: number) => void = () => {},
+  onArriving: (request: IncomingMessage) => void = () => {},
 ) {
   const app = Fastify({
     logger: false,

@@ -33,19 +33,27 @@ const entry = mapped(wire.sharedBytes, ({ bytes }: Entry) => bytes, decodeEntryC
 const entries = wire.list(entry, Number.POSITIVE_INFINITY);
 const append = fields({ term, prevIndex: index, prevTerm: term, commit: index, entries });
 const appended = fields({ term, matchIndex: index, hasWaiters: wire.optionalLast(bool) });
-const promise = wire.optionalLast(wire.tuple(fields({ electionMs: uint, leaseMs: uint })));
-/** Only the last fields can be omitted, so `isCongested` is always sent before a promise. */
+const leasePromise = wire.nullable(wire.tuple(fields({ electionMs: uint, leaseMs: uint })));
+/** Only the last fields can be omitted, so a field is sent whenever a later one is. */
 const heartbeatResponse: BodyCodec<"heartbeatResponse"> = mapped(
-  fields({ term, readSeq: uint, isCongested: wire.optionalLast(bool), promise }),
-  (sent: Body<"heartbeatResponse">) => ({
-    ...sent,
-    isCongested: sent.isCongested ?? (sent.promise === undefined ? undefined : false),
-    promise: sent.promise,
+  fields({
+    term,
+    readSeq: uint,
+    /** Only the previous release uses this field. */
+    isCongested: wire.optionalLast(bool),
+    promise: wire.optionalLast(leasePromise),
+    receivedIndex: wire.optionalLast(index),
   }),
-  (received): Body<"heartbeatResponse"> => ({
-    ...received,
-    isCongested: received.isCongested || undefined,
-  }),
+  (sent: Body<"heartbeatResponse">) => {
+    const { readSeq, receivedIndex } = sent;
+    const promise = sent.promise ?? (receivedIndex === undefined ? undefined : null);
+    const isCongested = promise === undefined ? undefined : false;
+    return { term: sent.term, readSeq, isCongested, promise, receivedIndex };
+  },
+  (received): Body<"heartbeatResponse"> => {
+    const { readSeq, promise, receivedIndex } = received;
+    return { term: received.term, readSeq, promise: promise ?? undefined, receivedIndex };
+  },
 );
 
 const message = wire.variants({
@@ -63,6 +71,7 @@ const message = wire.variants({
   appendedNonVoting: fields({ term, matchIndex: index }),
   recoveryRequest: fields({ term, incarnation: wire.text }),
   timeoutNow: fields({ term }),
+  /** Only the previous release sends it, together with `timeoutNow`. It is ignored. */
   resigned: fields({
     term,
     members: wire.list(wire.nodeId, MEMBERS_MAX),
@@ -86,9 +95,13 @@ function isLog(sent: Body<"append">): boolean {
 /** An upper bound for the encoded size of the message. */
 export function messageBytes(sent: Message): number {
   const fixed = 64;
-  if (sent.type === "resigned") return sent.members.reduce((sum, id) => sum + id.length + 5, fixed);
   if (sent.type !== "append") return fixed;
   return sent.entries.reduce((sum, { bytes }) => sum + bytes.length + 5, fixed);
+}
+
+/** Omits the fields that 0.12.0 would reject. */
+export function forPreviousRelease(sent: Message): Message {
+  return sent.type === "heartbeatResponse" ? { ...sent, receivedIndex: undefined } : sent;
 }
 
 /** All messages must have the same sender and receiver, and none may be a `snapshot`. */
@@ -99,7 +112,7 @@ export function encodeMessages(all: readonly Message[]): Uint8Array {
 /** Throws MalformedError. The messages share no memory with the body. */
 export function decodeMessages(body: Uint8Array, envelope: Envelope): readonly Message[] {
   if (body.length > MESSAGES_BODY_BYTES_MAX) throw new MalformedError("body is too large");
-  const all = messages.decode(body);
+  const all: readonly object[] = messages.decode(body).filter(({ type }) => type !== "resigned");
   for (const each of all as readonly { from?: NodeId; to?: NodeId }[]) {
     each.from = envelope.from;
     each.to = envelope.to;

@@ -188,6 +188,17 @@ export const PEER_CALLS = {
     reply: checksummed(renewals.renewalReplies),
     fits: (requests, replies) => fitsRenewals(requests, replies),
   }),
+  /**
+   * Tells the leader that writes are late, and whether they take long to reach it. The reply says
+   * whether the receiver leads.
+   */
+  lateWrites: call({
+    path: "/raft/v1/late-writes",
+    bytesMax: KIB,
+    frame: 5,
+    request: flag,
+    reply: flag,
+  }),
   /** Takes the place of `renew` if one of the two nodes runs the previous release. */
   relayRenewals: call({
     path: "/raft/v1/renew",

@@ -38,7 +38,10 @@ const successes = {
   lock: fields({ key: bytesAsString, owner: text }),
 };
 
-const request = tuple(fields({ term, timeoutMs: uint, author, client: text, target }));
+const idempotencyKey = nullable(text);
+const request = tuple(
+  fields({ term, timeoutMs: uint, author, client: text, idempotencyKey, target }),
+);
 const reply = tuple(
   variants({
     ...successes,

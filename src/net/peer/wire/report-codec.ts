@@ -52,6 +52,14 @@ const sharedSettings = z.object({
   retention: z.record(z.string(), z.string()),
 });
 
+/** What makes a member a worse leader than others. */
+const handicaps = z.object({
+  isDiskLow: z.boolean(),
+  diskLags: z.boolean(),
+  /** What the member's links carried when they made it a slow leader; null if they have not. */
+  slowLinkBytesPerS: number.nullable(),
+});
+
 const nodeReport = z.object({
   version: z.string(),
   clientUrl: z.string(),
@@ -87,11 +95,14 @@ const nodeReport = z.object({
   /** The peer URLs of all members known to the node. */
   members: z.array(member).readonly(),
   settings: sharedSettings,
+  /** The previous release omits them. */
+  handicaps: handicaps.optional(),
 });
 
 export type NodeEvent = z.output<typeof event>;
 export type UploadClaim = z.output<typeof uploadClaim>;
 export type SharedSettings = z.output<typeof sharedSettings>;
+export type Handicaps = z.output<typeof handicaps>;
 export type NodeReport = z.output<typeof nodeReport>;
 
 export const reportReply = mapped(

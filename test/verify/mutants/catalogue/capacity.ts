@@ -65,7 +65,7 @@ export const capacity: readonly Mutation[] = [
     edits: [
       {
         file: "src/service/writes.ts",
-        from: "readBarrier.waitForReadIndex(this.#deadline).then(decide);",
+        from: "readBarrier.waitForReadIndex(this.deadline).then(decide);",
         to: "Promise.resolve().then(decide);",
       },
     ],

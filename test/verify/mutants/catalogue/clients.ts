@@ -41,9 +41,9 @@ export const clients: readonly Mutation[] = [
     breaks: "A write that was sent to a leader is reported as not applied at the deadline.",
     edits: [
       {
-        file: writes,
-        from: "return !this.#isAppended && this.#withdraw();",
-        to: "return !this.#isAppended && (this.#withdraw() || true);",
+        file: "src/service/writes.ts",
+        from: "return this.#lane.queue.withdraw(this.#ticket);",
+        to: "return this.#lane.queue.withdraw(this.#ticket) || !this.#isAppended;",
       },
     ],
     tests: ["test/service"],

@@ -129,7 +129,7 @@ export const followerReads: readonly Mutation[] = [
     edits: [
       {
         file: calls,
-        from: "      replies.forEach(",
+        from: "    replies.forEach(",
         to: "for (const { done } of this.#takeBatch()) done(replies[0]); replies.forEach(",
       },
     ],

@@ -73,7 +73,11 @@ export const leadership: readonly Mutation[] = [
     id: "E16-hands-over-for-ever",
     breaks: "A leader refuses proposals forever after a transfer to a node that is down.",
     edits: [
-      { file: transfer, from: "if (core.now >= transfer.until) leader", to: "if (false) leader" },
+      {
+        file: "src/core/raft/transfer.ts",
+        from: "transfer === null || core.now < transfer.until",
+        to: "transfer === null || core.now >= 0",
+      },
     ],
   },
   {
@@ -82,9 +86,9 @@ export const leadership: readonly Mutation[] = [
       "The target of a transfer is asked to campaign before it has the whole log, and cannot win.",
     edits: [
       {
-        file: transfer,
-        from: "progress !== undefined && progress.ackedIndex >= core.log.lastIndex",
-        to: "progress !== undefined",
+        file: "src/core/raft/transfer.ts",
+        from: "?.ackedIndex ?? 0) < core.log.lastIndex",
+        to: "?.ackedIndex ?? 0) < 0",
       },
     ],
   },

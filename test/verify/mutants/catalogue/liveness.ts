@@ -120,20 +120,32 @@ export const liveness: readonly Mutation[] = [
   {
     id: "E19-one-low-disk-stops-all",
     breaks: "One low disk stops the writes of a healthy majority.",
-    edits: [{ file: quota, from: " && !this.#bypassLowDisks(now)", to: "" }],
+    edits: [{ file: quota, from: " && !this.#reachesSpace()", to: "" }],
     tests: ["test/service/cluster/quota-manager.test.ts"],
   },
   {
     id: "E19-low-leader-stays",
     breaks: "A leader without room for a snapshot keeps leading.",
-    edits: [{ file: quota, from: "!isLow(self) && ", to: "" }],
-    tests: ["test/service/cluster/quota-manager.test.ts"],
+    edits: [
+      {
+        file: "src/service/placement/placement.ts",
+        from: 'if (capacity().isDiskLow) causes.push("low disk");',
+        to: "",
+      },
+    ],
+    tests: ["test/service/placement/placement.test.ts", "test/service/placement/policy.test.ts"],
   },
   {
     id: "E19-partitioned-leader-stays",
     breaks: "A leader that does not reach the members with space keeps leading.",
-    edits: [{ file: quota, from: "now - this.#termStartedAt < timeouts.requestMs", to: "true" }],
-    tests: ["test/service/cluster/quota-manager.test.ts"],
+    edits: [
+      {
+        file: "src/service/placement/placement.ts",
+        from: "now - tenure.startedAt >= timeouts.requestMs",
+        to: "false",
+      },
+    ],
+    tests: ["test/service/placement/placement.test.ts", "test/service/placement/policy.test.ts"],
   },
   {
     id: "M13-recovered-never-votes",

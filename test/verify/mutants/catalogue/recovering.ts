@@ -46,10 +46,10 @@ export const recoveringNodes: readonly Mutation[] = [
     edits: [
       {
         file: follower,
-        from: "const congested =",
+        from: "const state =",
         to: `const { readSeq } = m;
   if (recovering !== null) core.reply(m.from, { type: "heartbeatResponse", readSeq });
-  const congested =`,
+  const state =`,
       },
     ],
   },

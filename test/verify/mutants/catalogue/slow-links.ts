@@ -1,10 +1,11 @@
 /** Planted bugs: a leader with a slow link, and writes that fill the links. */
 import type { Mutation } from "../mutation.ts";
 
-const congestion = "src/core/raft/congestion.ts";
-const slowLeader = "src/core/raft/slow-leader.ts";
-const tests = ["test/net/peer/slow-leader.slow.test.ts"];
-const queue = "src/service/write-queue.ts";
+const policy = "src/service/placement/policy.ts";
+const monitor = "src/service/placement/link-monitor.ts";
+const tests = ["test/service/placement/placement.test.ts", "test/service/placement/policy.test.ts"];
+const queue = "src/service/queue/write-queue.ts";
+const turns = "src/service/renewals/renewal-turns.ts";
 const renewalTests = ["test/service/write-queue.test.ts", "test/service/renewals.slow.test.ts"];
 
 export const slowLinks: readonly Mutation[] = [
@@ -13,9 +14,9 @@ export const slowLinks: readonly Mutation[] = [
     breaks: "A leader stays although its link makes all writes time out.",
     edits: [
       {
-        file: slowLeader,
-        from: "if (!isOverloaded(core, leader, congestion)) return;",
-        to: "return;",
+        file: "src/service/placement/placement.ts",
+        from: "if (overload !== null) {",
+        to: "if (overload === undefined) {",
       },
     ],
     tests,
@@ -23,37 +24,39 @@ export const slowLinks: readonly Mutation[] = [
   {
     id: "E20-leadership-goes-round",
     breaks: "Equally slow members keep handing over to each other.",
-    edits: [{ file: slowLeader, from: "if (now - at >= backoffMs)", to: "if (now >= at)" }],
+    edits: [
+      { file: policy, from: "slowLinkBytesPerS === null);", to: "slowLinkBytesPerS !== -1);" },
+    ],
     tests,
   },
   {
     id: "E20-burst-deposes-leader",
-    breaks: "A leader resigns for a backlog that ends by itself.",
-    edits: [{ file: congestion, from: "now - leader.proposedAt < peerMs && ", to: "" }],
+    breaks: "A leader hands over for a backlog that ends by itself.",
+    edits: [{ file: monitor, from: "period.netMs - sinceLateMs <", to: "period.netMs <" }],
     tests,
   },
   {
-    id: "E20-usual-load-passes-trial",
-    breaks: "A successor counts as faster without having carried more, so bursts keep electing.",
-    edits: [
-      { file: slowLeader, from: "const FASTER_RATIO = 1.25;", to: "const FASTER_RATIO = 0;" },
-    ],
+    id: "E20-equal-link-seems-slower",
+    breaks: "A link counts as slower than before although it is not, so bursts keep electing.",
+    edits: [{ file: monitor, from: "const SLOWER_RATIO = 1.25;", to: "const SLOWER_RATIO = 0;" }],
+    tests,
   },
   {
     id: "E20-slow-successor-stays",
     breaks: "Leadership does not return to a much faster predecessor.",
-    edits: [
-      {
-        file: slowLeader,
-        from: "isMuchSlower ? series.members.at(-1) :",
-        to: "isMuchSlower ? undefined :",
-      },
-    ],
+    edits: [{ file: policy, from: " ?? muchFaster(situation)", to: "" }],
+    tests,
   },
   {
     id: "X16-window-without-bound",
     breaks: "A node sends all writes at once, so that renewals wait behind them in the log.",
-    edits: [{ file: queue, from: "this.#sentBytes < this.#windowBytes(now)", to: "now >= 0" }],
+    edits: [
+      {
+        file: "src/service/queue/write-window.ts",
+        from: "if (this.#transitBytes === 0) return false;",
+        to: "return false;",
+      },
+    ],
     tests: renewalTests,
   },
   {
@@ -64,6 +67,29 @@ export const slowLinks: readonly Mutation[] = [
         file: "src/service/writes.ts",
         from: "isUrgent ? lanes.renewals : lanes.writes",
         to: "lanes.writes",
+      },
+    ],
+    tests: renewalTests,
+  },
+  {
+    id: "X16-renewal-shares-earlier-result",
+    breaks: "A renewal is confirmed by an earlier one, whose TTL began before the request.",
+    edits: [{ file: turns, from: " && isRetryOf(renewal, running.renewal)", to: "" }],
+    tests: renewalTests,
+  },
+  {
+    id: "X16-renewal-of-an-earlier-term",
+    breaks: "A delayed renewal shortens a lock after the client's next renewal.",
+    edits: [
+      {
+        file: "src/service/renewals/renewer.ts",
+        from: " || leaders.now.term !== renewal.term",
+        to: "",
+      },
+      {
+        file: "src/service/renewals/local-renewals.ts",
+        from: "leaders.now.term === renewal.term",
+        to: "true",
       },
     ],
     tests: renewalTests,

@@ -2,7 +2,6 @@
 import type { Mutation } from "../mutation.ts";
 
 const plausible = "src/core/raft/plausibility.ts";
-const slowLeader = "src/core/raft/slow-leader.ts";
 const admission = "src/service/cluster/admission.ts";
 const proofs = "src/service/cluster/peer-verifier.ts";
 const recover = "src/server/offline/recover.ts";
@@ -174,11 +173,18 @@ export const unauthenticatedPeers: readonly Mutation[] = [
   {
     id: "E14-slow-disk-leads",
     breaks: "A leader whose disk is slower than all others keeps the leadership.",
-    edits: [{ file: slowLeader, from: "if (!isBehind) return;", to: "return;" }],
+    edits: [
+      {
+        file: "src/service/placement/placement.ts",
+        from: 'causes.push("lagging disk")',
+        to: "void 0",
+      },
+    ],
+    tests: ["test/service/placement/placement.test.ts", "test/service/placement/policy.test.ts"],
   },
   {
     id: "E14-leadership-goes-round",
     breaks: "A leader with a slow disk transfers leadership, though the other disks are as slow.",
-    edits: [{ file: slowLeader, from: "core.diskLagsAt(now) && ", to: "" }],
+    edits: [{ file: "src/core/raft/status.ts", from: "core.diskLagsAt(now) && ", to: "" }],
   },
 ];

@@ -131,9 +131,9 @@ export const userRights: readonly Mutation[] = [
     breaks: "A lagging node renews leases with outdated permissions.",
     edits: [
       {
-        file: "src/service/renew-lease.ts",
-        from: "caughtUp: readBarrier.waitLinearizable(call),",
-        to: "caughtUp: readBarrier.checkForwarding(call),",
+        file: "src/service/renewals/local-renewals.ts",
+        from: "await readBarrier.waitForReadIndex(deadline);",
+        to: "",
       },
     ],
     tests: taken,

@@ -1,0 +1,224 @@
+/** Finds the causes for which this leader should hand over, and does what policy.ts decides. */
+import type { Backlog } from "../../core/driver/backlog.ts";
+import type { RaftNode } from "../../core/driver/node.ts";
+import type { Quota } from "../../core/kv/commands/command.ts";
+import type { RaftStatus } from "../../core/raft/status.ts";
+import type { NodeId, Term } from "../../core/raft/types.ts";
+import type { Clock } from "../../lib/clock.ts";
+import type { Guard } from "../../lib/guard.ts";
+import type { Jobs } from "../../lib/jobs.nodejs.ts";
+import type { Timeouts } from "../../lib/timeouts.ts";
+import { asCallError } from "../../net/peer/sending/peer-link.ts";
+import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
+import type { Handicaps } from "../../net/peer/wire/report-codec.ts";
+import { quorumWithSpace } from "../cluster/disk-space.ts";
+import type { LeaderWatch } from "../cluster/leader-watch.ts";
+import type { MemberReports } from "../cluster/member-reports.ts";
+import { LinkMonitor } from "./link-monitor.ts";
+import { type Cause, chooseSuccessor, type Member, type Successor } from "./policy.ts";
+import { SlowLinkMark } from "./slow-link-mark.ts";
+
+export interface PlacementDeps {
+  readonly node: Pick<RaftNode<unknown>, "status" | "transfer"> & {
+    readonly backlog: Pick<Backlog, "links" | "largestUncommittedBytes">;
+  };
+  readonly calls: Pick<PeerCalls, "lateWrites">;
+  readonly reports: MemberReports;
+  readonly leaders: LeaderWatch;
+  readonly clock: Clock;
+  readonly guard: Guard;
+  readonly timeouts: Timeouts;
+  readonly electionMs: number;
+  readonly capacity: () => Quota;
+  readonly isCurrentRelease: (id: NodeId) => boolean;
+  readonly warn?: (line: string) => void;
+}
+
+/** What this node has observed in its term as the leader. */
+interface Tenure {
+  readonly term: Term;
+  readonly startedAt: number;
+  readonly links: LinkMonitor;
+  sampledAt: number;
+  /** For how long the disk has lagged without a break. */
+  diskLagMs: number;
+  /** When the present causes began. Null while there is none. */
+  troubledAt: number | null;
+}
+
+const INTERVAL_MS = 250;
+/**
+ * For how many election timeouts the disk may lag. This is longer than the lag that a snapshot or a
+ * burst of writes causes.
+ */
+const LAGGING_TIMEOUTS = 10;
+const SLOW_LINK_TEXT =
+  "writes are late, because the network between this leader and its followers is too slow";
+const CAUSE_TEXTS: Readonly<Record<Cause, string>> = {
+  "low disk": "the disk of this leader is nearly full",
+  "slow link": SLOW_LINK_TEXT,
+  "slower link": SLOW_LINK_TEXT,
+  "lagging disk": "the disk of this leader is much slower than those of the other members",
+  "no space in reach": "this leader reaches no quorum with enough disk space",
+};
+
+export class Placement {
+  readonly #deps: PlacementDeps;
+  readonly #mark: SlowLinkMark;
+  #tenure: Tenure | null = null;
+  /** When this node may try again to hand over. A successful handover ends the wait. */
+  readonly #retryAt = new Map<Cause, number>();
+  #warnedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(deps: PlacementDeps) {
+    this.#deps = deps;
+    this.#mark = new SlowLinkMark(deps.timeouts.absenceMs);
+    deps.leaders.listen(() => this.#onLeaderChange());
+  }
+
+  get handicaps(): Handicaps {
+    const { capacity, node, clock } = this.#deps;
+    const slowLinkBytesPerS = this.#mark.bytesPerSAt(clock.now());
+    return { isDiskLow: capacity().isDiskLow, diskLags: node.status().diskLags, slowLinkBytesPerS };
+  }
+
+  start(jobs: Jobs): void {
+    const name = "the placement of the leader";
+    jobs.every(name, INTERVAL_MS, () => this.#deps.guard.contained(name, () => this.#step()));
+  }
+
+  /** Tells the leader that writes are late in this node's queue, which the leader cannot see. */
+  reportLateWrites(forwardsSlowly: boolean): void {
+    const { leaders, calls, timeouts, guard, isCurrentRelease } = this.#deps;
+    const { leader, self } = leaders;
+    if (leader === self) return void this.onLateWrites(self, false);
+    if (leader === null || !isCurrentRelease(leader)) return;
+    const reported = calls.lateWrites(leader, forwardsSlowly, timeouts.peerMs).catch(asCallError);
+    reported.catch(guard.reporter("a call to the leader"));
+  }
+
+  /** Returns whether this node leads. */
+  onLateWrites(member: NodeId, forwardsSlowly: boolean): boolean {
+    this.#tenure?.links.onLateWrites(member, forwardsSlowly, this.#deps.clock.now());
+    return this.#tenure !== null;
+  }
+
+  #onLeaderChange(): void {
+    const { leaders, node, timeouts, clock } = this.#deps;
+    const { leader, term } = leaders.now;
+    if (leader === leaders.self) {
+      if (this.#tenure?.term === term) return;
+      const now = clock.now();
+      const links = new LinkMonitor(node.backlog, timeouts);
+      this.#tenure = {
+        term,
+        startedAt: now,
+        links,
+        sampledAt: now,
+        diskLagMs: 0,
+        troubledAt: null,
+      };
+      return;
+    }
+    this.#tenure = null;
+    if (leader === null) return;
+    // Members that are simply down also leave no space in reach, whoever leads.
+    for (const cause of this.#retryAt.keys())
+      if (cause !== "no space in reach") this.#retryAt.delete(cause);
+  }
+
+  #step(): void {
+    const tenure = this.#tenure;
+    if (tenure === null) return;
+    const now = this.#deps.clock.now();
+    const status = this.#deps.node.status();
+    const causes = this.#sample(tenure, status, now);
+    tenure.troubledAt = causes.length === 0 ? null : (tenure.troubledAt ?? now);
+    if (tenure.troubledAt === null || status.transferTo !== null) return;
+    const isLinkSlow = causes.some(isLinkCause);
+    const leader = { ...this.handicaps, id: status.id };
+    const others = this.#others(tenure.troubledAt, isLinkSlow);
+    for (const cause of causes) {
+      if (now < (this.#retryAt.get(cause) ?? now) || !this.#mayHandOver(cause)) continue;
+      const successor = chooseSuccessor(cause, { ...status, leader, others });
+      if (successor !== null) return this.#handOver(cause, successor, now);
+    }
+    if (isLinkSlow && now - tenure.troubledAt >= this.#deps.timeouts.catchUpMs) this.#warn(now);
+  }
+
+  /** Returns the present causes, the most serious first. */
+  #sample(tenure: Tenure, status: RaftStatus, now: number): readonly Cause[] {
+    const { capacity, reports, timeouts, electionMs } = this.#deps;
+    // A pause of this process says nothing about its disk or its links.
+    const elapsedMs = Math.min(now - tenure.sampledAt, 2 * INTERVAL_MS);
+    tenure.sampledAt = now;
+    const causes: Cause[] = [];
+    if (capacity().isDiskLow) causes.push("low disk");
+    const overload = tenure.links.sample(status, now, elapsedMs);
+    if (overload !== null) {
+      this.#mark.set(overload.bytesPerS, now);
+      causes.push(overload.isSlowerThanBefore ? "slower link" : "slow link");
+    }
+    tenure.diskLagMs = status.diskLags ? tenure.diskLagMs + elapsedMs : 0;
+    if (tenure.diskLagMs >= LAGGING_TIMEOUTS * electionMs) causes.push("lagging disk");
+    const isAnyLow = reports.members.some((id) => reports.capacityOf(id)?.capacity.isDiskLow);
+    const isSettled = now - tenure.startedAt >= timeouts.requestMs;
+    if (
+      isAnyLow &&
+      isSettled &&
+      quorumWithSpace(status, reports, timeouts.silenceMs) === "unreached"
+    )
+      causes.push("no space in reach");
+    return causes;
+  }
+
+  /** The members that have reported since the trouble began, because it may have hit them too. */
+  #others(troubledAt: number, isLinkSlow: boolean): readonly Member[] {
+    const { node, reports, clock, timeouts, guard } = this.#deps;
+    const since = Math.max(troubledAt, clock.now() - timeouts.silenceMs);
+    const responding = node.backlog.links().filter(({ canVote }) => canVote);
+    const members = responding.flatMap(({ id, canTakeOver, keepsUp }): Member | [] => {
+      const known = reports.reportOf(id);
+      if (known === undefined || known.at < since) return [];
+      // A report of the previous release has no handicaps.
+      const isDiskLow = reports.capacityOf(id)?.capacity.isDiskLow ?? true;
+      const { handicaps = { isDiskLow, diskLags: false, slowLinkBytesPerS: null } } = known.report;
+      // Behind a slow link, no member may keep up.
+      return { ...handicaps, id, canTakeOver: canTakeOver && (keepsUp || isLinkSlow) };
+    });
+    if (members.length < responding.length)
+      reports.refresh().done.catch(guard.reporter("the reports of the members"));
+    return members;
+  }
+
+  /** A member of the previous release records no slow link, so it would be tried again and again. */
+  #mayHandOver(cause: Cause): boolean {
+    const { node, isCurrentRelease } = this.#deps;
+    if (!isLinkCause(cause)) return true;
+    return node.backlog.links().every(({ id, canVote }) => !canVote || isCurrentRelease(id));
+  }
+
+  #handOver(cause: Cause, { id, isForced }: Successor, now: number): void {
+    const { node, timeouts, warn } = this.#deps;
+    warn?.(`${CAUSE_TEXTS[cause]}: handing leadership over to ${id}`);
+    // If this node leads again after stepping down, the others could not elect one of their own.
+    const waitMs = isForced ? this.#mark.durationMs : timeouts.silenceMs;
+    this.#retryAt.set(cause, now + (cause === "no space in reach" ? timeouts.absenceMs : waitMs));
+    const timeoutMs = isForced ? timeouts.catchUpMs : timeouts.requestMs;
+    const onStarted = (result: unknown): void => {
+      if (typeof result === "string") this.#retryAt.delete(cause);
+    };
+    node.transfer(id, onStarted, isLinkCause(cause) ? { timeoutMs, isForced } : undefined);
+  }
+
+  #warn(now: number): void {
+    const { timeouts, warn } = this.#deps;
+    if (now - this.#warnedAt < timeouts.absenceMs) return;
+    this.#warnedAt = now;
+    warn?.(`${SLOW_LINK_TEXT}: no faster majority is known, so write less or add bandwidth`);
+  }
+}
+
+function isLinkCause(cause: Cause): boolean {
+  return cause === "slow link" || cause === "slower link";
+}

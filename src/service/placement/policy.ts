@@ -1,0 +1,103 @@
+/**
+ * Decides whether a working leader hands over, and to whom (docs/DESIGN-NOTES.md#placing-the-leader).
+ * All causes share one ranking of the members, so no handover undoes another.
+ */
+import { isQuorum } from "../../core/raft/quorum.ts";
+import type { Configuration, NodeId } from "../../core/raft/types.ts";
+import type { Handicaps } from "../../net/peer/wire/report-codec.ts";
+
+/**
+ * Why the leader should not stay.
+ *
+ * - `slow link`: writes are late because of its links.
+ * - `slower link`: the same, and the links carry clearly less than earlier in this term.
+ * - `no space in reach`: a disk is low, and the leader reaches no quorum with enough space.
+ */
+export type Cause = "low disk" | "slow link" | "slower link" | "lagging disk" | "no space in reach";
+
+/** Another member that responds to the leader. */
+export interface Member extends Handicaps {
+  readonly id: NodeId;
+  /** Whether the member is a voter that could have the whole log soon. */
+  readonly canTakeOver: boolean;
+}
+
+export interface Situation {
+  readonly configuration: Configuration;
+  readonly leader: Handicaps & { readonly id: NodeId };
+  /** The member with the longest log comes first. */
+  readonly others: readonly Member[];
+}
+
+export interface Successor {
+  readonly id: NodeId;
+  /** Whether the leader should step down even if the successor does not catch up. */
+  readonly isForced: boolean;
+}
+
+/** A member that was slow as a leader is worth another election if it carried this multiple. */
+const MUCH_FASTER_RATIO = 2;
+
+/** Returns null if the leader should stay. */
+export function chooseSuccessor(cause: Cause, situation: Situation): Successor | null {
+  const { leader, others } = situation;
+  const isBetter = (member: Member): boolean => rankOf(member) < rankOf(leader);
+  switch (cause) {
+    case "low disk":
+      return mayFormQuorum(situation, "isDiskLow") ? best(others.filter(isBetter)) : null;
+    case "lagging disk": {
+      const faster = others.filter((member) => isBetter(member) && !member.diskLags);
+      return mayFormQuorum(situation, "diskLags") ? best(faster) : null;
+    }
+    case "no space in reach":
+      return best(others.filter((member) => !member.isDiskLow));
+    case "slow link": {
+      const untried = others.filter(({ slowLinkBytesPerS }) => slowLinkBytesPerS === null);
+      return electedAmong(untried, situation) ?? muchFaster(situation);
+    }
+    case "slower link":
+      // The links have changed, so what other members once carried does not rule them out.
+      return electedAmong(others, situation);
+  }
+}
+
+/**
+ * A lower rank is better. A low disk stops a leader once its log is full, a slow link limits the
+ * writes, and a lagging disk only uses memory.
+ */
+function rankOf({ isDiskLow, slowLinkBytesPerS, diskLags }: Handicaps): number {
+  return 4 * Number(isDiskLow) + 2 * Number(slowLinkBytesPerS !== null) + Number(diskLags);
+}
+
+function best(members: readonly Member[], isForced = false): Successor | null {
+  const [first] = members
+    .filter(({ canTakeOver }) => canTakeOver)
+    .toSorted((a, b) => rankOf(a) - rankOf(b));
+  return first === undefined ? null : { id: first.id, isForced };
+}
+
+/** Whether the members that are not known to have this handicap are a quorum. */
+function mayFormQuorum(
+  { configuration, leader, others }: Situation,
+  handicap: "isDiskLow" | "diskLags",
+): boolean {
+  const affected = [leader, ...others].filter((member) => member[handicap]).map(({ id }) => id);
+  return isQuorum(configuration, (id) => !affected.includes(id));
+}
+
+/** A slow leader may never deliver its log, so these members must be able to elect without it. */
+function electedAmong(members: readonly Member[], situation: Situation): Successor | null {
+  const { configuration, leader } = situation;
+  if (!isQuorum(configuration, (id) => members.some((member) => member.id === id))) return null;
+  const withSpace = members.filter(({ isDiskLow }) => leader.isDiskLow || !isDiskLow);
+  return best(withSpace, true);
+}
+
+function muchFaster({ leader, others }: Situation): Successor | null {
+  const ownBytesPerS = leader.slowLinkBytesPerS ?? Number.POSITIVE_INFINITY;
+  const bytesPerSOf = (member: Member): number => member.slowLinkBytesPerS ?? 0;
+  const faster = others
+    .filter((member) => bytesPerSOf(member) > MUCH_FASTER_RATIO * ownBytesPerS)
+    .filter(({ isDiskLow }) => leader.isDiskLow || !isDiskLow);
+  return best(faster.toSorted((a, b) => bytesPerSOf(b) - bytesPerSOf(a)));
+}
