@@ -301,7 +301,7 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
       return this.#finish(new ServiceError("COMMIT_TIMEOUT", text));
     }
     if (leader !== null && !isReadable(this.command, store)) return this.#finish(tooNew());
-    if (leader !== null && this.#lane.queue.isFull) return this.#finish(congested());
+    if (leader !== null && this.#lane.queue.isFull()) return this.#finish(congested());
     if (leader !== null && this.#backoffMs > BACKOFF_MIN_MS) return this.#finish(overloaded());
     const text = leader === null ? "no leader is known" : `the leader ${leader} cannot be reached`;
     this.#finish(new ServiceError("NO_LEADER", `${text}: the write was not applied`));

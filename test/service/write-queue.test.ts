@@ -86,7 +86,7 @@ test("a burst soon fills a fast link, and the window is small again after a shor
 test.each([
   { kind: "writes", isUrgent: false, sent: ["first"] },
   { kind: "renewals", isUrgent: true, sent: ["first", "second"] },
-])("a link that delivers nothing for half a second stops only writes: $kind", (row) => {
+])("a write that is in transit for over half a second stops only writes: $kind", (row) => {
   const { seen, add, runFor } = setUp(row);
   add("first", 10);
   runFor(600);

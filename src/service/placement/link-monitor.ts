@@ -18,7 +18,7 @@ export interface Overload {
   readonly isSlowerThanBefore: boolean;
 }
 
-/** Begins when writes are late on congested links, and ends when the links have recovered. */
+/** Begins when the links are congested, and ends when they have recovered. */
 interface Period {
   readonly receivedBytesAtStart: number;
   /** The time with congestion. */
@@ -30,8 +30,8 @@ interface Period {
 
 /** No single write is late on a link of this bandwidth, which is 10 Mbit/s. */
 const SUFFICIENT_BYTES_PER_MS = 1_250;
-/** An overload is lasting after this many request timeouts, which excuses a short burst. */
-const LASTING_TIMEOUTS = 1.5;
+/** Congestion is lasting after this many request timeouts, which excuses a short burst. */
+const LASTING_TIMEOUTS = 2;
 /** Equal links can measure a little differently, by less than this factor. */
 const SLOWER_RATIO = 1.25;
 
@@ -67,10 +67,8 @@ export class LinkMonitor {
     const receivedBytes = links.reduce((sum, link) => sum + link.receivedBytes, 0);
     const sentBytes = links.reduce((sum, link) => sum + link.transitBytes, receivedBytes);
     const isCongested = this.#isCongested(status, links, now);
-    const sinceLateMs = now - this.#lateAt;
-    if (this.#period === null && !(isCongested && sinceLateMs < peerMs)) {
-      if (isCongested) this.#calm = null;
-      else this.#measurePeak({ receivedBytes, sentBytes }, now);
+    if (this.#period === null && !isCongested) {
+      this.#measurePeak({ receivedBytes, sentBytes }, now);
       return null;
     }
     this.#calm = null;
@@ -84,7 +82,8 @@ export class LinkMonitor {
     period.netMs = Math.min(period.netMs + (isCongested ? 1 : -1) * elapsedMs, lastingMs + peerMs);
     if (isCongested) period.totalMs += elapsedMs;
     if (period.netMs <= 0) this.#period = null;
-    if (!isCongested || period.netMs - sinceLateMs < lastingMs) return null;
+    const hasLateWrites = now - this.#lateAt < requestMs / 2;
+    if (!isCongested || !hasLateWrites || period.netMs < lastingMs) return null;
     const bytesPerMs = Math.max(0, sentBytes - period.receivedBytesAtStart) / period.totalMs;
     const isSlowerThanBefore = SLOWER_RATIO * bytesPerMs < this.#peakBytesPerMs;
     return { bytesPerS: Math.ceil(1_000 * bytesPerMs), isSlowerThanBefore };

@@ -79,12 +79,16 @@ const BATCH_BYTES_MAX = 4 * 1024 * 1024;
 
 export class WriteQueue {
   readonly #deps: WriteQueueDeps;
+  /** How long a write should be in transit at most. It allows for several round trips. */
+  readonly #targetMs: number;
   readonly #window: WriteWindow;
   readonly #slots: CallSlots;
   readonly #late: LateWrites;
   readonly #waiting = new TransientSet<Ticket>();
   #waitingBytes = 0;
   readonly #sent = new TransientSet<Ticket>();
+  /** No write in transit was sent before this time. */
+  #oldestSentAt = 0;
   /** How long the last call to the leader took. */
   #forwardMs = 0;
   #isPolling = false;
@@ -93,9 +97,9 @@ export class WriteQueue {
   constructor(deps: WriteQueueDeps) {
     const { timeouts, windowBytesMin, leaders } = deps;
     this.#deps = deps;
+    this.#targetMs = timeouts.peerMs / 2;
     this.#window = new WriteWindow({
-      // This allows for several round trips.
-      targetMs: timeouts.peerMs / 2,
+      targetMs: this.#targetMs,
       minBytes: windowBytesMin,
       // Renewals must not slow down because other writes have filled the link.
       mayShrink: !deps.isUrgent,
@@ -110,8 +114,9 @@ export class WriteQueue {
     });
   }
 
-  get isFull(): boolean {
-    return this.#window.isFullAt(this.#deps.clock.now());
+  /** Whether the next write has to wait for the network. */
+  isFull(now: number = this.#deps.clock.now()): boolean {
+    return this.#hasOverdueWrite(now) || this.#window.isFullAt(now);
   }
 
   /** Sends the write when the window has room, after those that already wait. */
@@ -120,7 +125,7 @@ export class WriteQueue {
     const now = clock.now();
     const bytes = ENTRY_HEADER_BYTES + write.command.length;
     const ticket = { write, bytes, addedAt: now, sentAt: now, term: null, index: null };
-    if (leaders.leader === leaders.self && this.#waiting.size === 0 && !this.isFull) {
+    if (leaders.leader === leaders.self && this.#waiting.size === 0 && !this.isFull(now)) {
       this.#noteSent(ticket, now);
       this.#propose(ticket);
       return ticket;
@@ -152,6 +157,15 @@ export class WriteQueue {
   onDelivered(ticket: Ticket): void {
     if (this.#release(ticket))
       this.#window.onDelivered(ticket.bytes, ticket.sentAt, this.#deps.clock.now());
+  }
+
+  /** An overdue write shows that the link is full, long before its delivery shrinks the window. */
+  #hasOverdueWrite(now: number): boolean {
+    if (this.#deps.isUrgent || now - this.#oldestSentAt <= this.#targetMs) return false;
+    this.#noteDeliveries();
+    const [oldest] = this.#sent;
+    this.#oldestSentAt = oldest?.sentAt ?? now;
+    return now - this.#oldestSentAt > this.#targetMs;
   }
 
   #leave(ticket: Ticket): boolean {
@@ -189,13 +203,13 @@ export class WriteQueue {
   #dispatch(): void {
     const { leader, self } = this.#deps.leaders;
     if (leader === null) return;
-    while (this.#waiting.size > 0 && !this.isFull) {
+    while (this.#waiting.size > 0 && !this.isFull()) {
       if (leader !== self && !this.#slots.isFree(leader)) break;
       const batch = this.#takeBatch();
       if (leader === self) for (const ticket of batch) this.#propose(ticket);
       else if (batch.length > 0) this.#slots.occupy(leader, this.#forward(leader, batch));
     }
-    if (this.#waiting.size === 0 || !this.isFull) return;
+    if (this.#waiting.size === 0 || !this.isFull()) return;
     const [oldest] = this.#sent;
     if (oldest !== undefined) this.#window.onFull(oldest.sentAt);
     this.#startPolling();
@@ -236,7 +250,7 @@ export class WriteQueue {
     ticket.sentAt = now;
     ticket.term = this.#deps.leaders.now.term;
     this.#sent.add(ticket);
-    this.#window.onSent(ticket.bytes, now);
+    this.#window.onSent(ticket.bytes);
     this.#late.onSent(ticket.bytes);
   }
 

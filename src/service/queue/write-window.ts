@@ -26,8 +26,6 @@ export class WriteWindow {
   latencyMs = 0;
   readonly #options: WindowOptions;
   #transitBytes = 0;
-  /** Since when writes have been in transit without a delivery. */
-  #silentSince = 0;
   /** The bytes that have crossed the network. Each counts for less as it gets older. */
   #carriedBytes = 0;
   #carriedAt = 0;
@@ -41,19 +39,16 @@ export class WriteWindow {
   bytesAt(now: number): number {
     const { minBytes, mayShrink } = this.#options;
     const measuredBytes = Math.max(this.#carriedBytesAt(now), this.#burstBytesAt(now));
-    return (mayShrink ? this.#timelyShare : 1) * minBytes + measuredBytes;
+    // Each node has a minimum of its own, so it must shrink faster than the latency grows.
+    return (mayShrink ? this.#timelyShare ** 2 : 1) * minBytes + measuredBytes;
   }
 
   /** The size of the next write does not matter, so a write of any size gets its turn. */
   isFullAt(now: number): boolean {
-    const { targetMs, mayShrink } = this.#options;
-    if (this.#transitBytes === 0) return false;
-    if (mayShrink && now - this.#silentSince > targetMs) return true;
     return this.#transitBytes >= this.bytesAt(now);
   }
 
-  onSent(bytes: number, now: number): void {
-    if (this.#transitBytes === 0) this.#silentSince = now;
+  onSent(bytes: number): void {
     this.#transitBytes += bytes;
   }
 
@@ -66,7 +61,6 @@ export class WriteWindow {
     this.latencyMs = now - sentAt;
     this.#carriedBytes = this.#carriedBytesAt(now) + this.#timelyShare * bytes;
     this.#carriedAt = now;
-    this.#silentSince = now;
     if (this.#burst !== null) this.#burst.bytes += bytes;
   }
 

@@ -11,7 +11,7 @@ import { SlowLinkMark } from "../../../src/service/placement/slow-link-mark.ts";
 const STEP_MS = 250;
 const MINUTE_MS = 60_000;
 /** How long an overload must last. */
-const LASTING_MS = 7_500;
+const LASTING_MS = 10_000;
 const FOLLOWERS = ["n2", "n3"];
 const OVERLOAD = { congested: FOLLOWERS, late: ["n1"] };
 const HEALTHY = { isDiskLow: false, diskLags: false, slowLinkBytesPerS: null };
@@ -105,7 +105,7 @@ class Fixture {
 }
 
 describe("a leader hands over for its links", () => {
-  test("once writes have been late on its congested uplink for long", async () => {
+  test("if writes are late, and its uplink has been congested for long", async () => {
     const leader = new Fixture();
     expect(await leader.run(LASTING_MS - STEP_MS, OVERLOAD)).toBeNull();
     expect(await leader.run(1_000, OVERLOAD)).toMatchObject({ target: "n2", isForced: true });
@@ -153,7 +153,7 @@ describe("a leader with congested links stays", () => {
 
   test("if no further writes are late behind its backlog", async () => {
     const leader = new Fixture();
-    await leader.run(LASTING_MS - 1_000, OVERLOAD);
+    await leader.run(LASTING_MS / 2, OVERLOAD);
     expect(await leader.run(3 * LASTING_MS, { congested: FOLLOWERS })).toBeNull();
   });
 

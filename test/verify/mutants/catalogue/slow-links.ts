@@ -32,7 +32,7 @@ export const slowLinks: readonly Mutation[] = [
   {
     id: "E20-burst-deposes-leader",
     breaks: "A leader hands over for a backlog that ends by itself.",
-    edits: [{ file: monitor, from: "period.netMs - sinceLateMs <", to: "period.netMs <" }],
+    edits: [{ file: monitor, from: " || !hasLateWrites", to: "" }],
     tests,
   },
   {
@@ -52,9 +52,9 @@ export const slowLinks: readonly Mutation[] = [
     breaks: "A node sends all writes at once, so that renewals wait behind them in the log.",
     edits: [
       {
-        file: "src/service/queue/write-window.ts",
-        from: "if (this.#transitBytes === 0) return false;",
-        to: "return false;",
+        file: queue,
+        from: "this.#hasOverdueWrite(now) || this.#window.isFullAt(now)",
+        to: "false",
       },
     ],
     tests: renewalTests,
