@@ -240,7 +240,7 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
     if (this.#deps.leaders.isRemoved) this.onRemoved();
   }
 
-  /** Each attempt uses the slow link that may have caused a handover. A new leader ends the wait. */
+  /** Each attempt adds load to the link of a leader that hands over. A new one ends the wait. */
   #retryAfterRefusal({ term }: Ticket): void {
     if (term !== this.#deps.leaders.now.term) return this.#request.retry();
     this.#request.retry(this.#handoverMs);

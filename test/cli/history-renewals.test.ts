@@ -60,7 +60,7 @@ beforeAll(async () => {
   await api("POST", "/v1/txn", {
     success: [{ put: renewal }, { put: { key: "mixed", value: "v" } }],
   });
-  await Promise.all(Array.from({ length: 120 }, renew));
+  for (let count = 0; count < 120; count++) await renew();
 });
 afterAll(() => cli.end());
 

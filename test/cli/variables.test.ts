@@ -71,6 +71,9 @@ test("the deployment files and the examples set only known variables", () => {
     .filter((path) => statSync(path).isFile())
     .flatMap((path) => readFileSync(path, "utf8").match(/\bQUORATE_[A-Z_]+/g) ?? []);
   expect(names).toContain("QUORATE_ROOT_PASSWORD");
-  const env = Object.fromEntries(names.map((name) => [name, "x"]));
+  // Only Compose reads these, from its `.env`.
+  const ofCompose = /^QUORATE_(IMAGE|OWNER|ADDRESS|CLUSTER)$/;
+  const set = names.filter((name) => !ofCompose.test(name));
+  const env = Object.fromEntries(set.map((name) => [name, "x"]));
   expect(variableWarnings(createProgram(), env)).toEqual([]);
 });

@@ -49,7 +49,6 @@ function start(options = {}) {
       if (peers === "down") throw new PeerCallError(peer, "refused", { sent: false });
       return { fresh: peers === "new" };
     },
-    report: async () => ({ counts: peers === "voting" }),
   };
   const store = new KvStore();
   if (!isNew) store.apply(encodeCommand(clock), 0);
@@ -62,6 +61,7 @@ function start(options = {}) {
     whenCaughtUp: (run) => caughtUp.push(run),
     write: vi.fn(),
     consistencyCheck: { isCorrupt: false },
+    reports: { fetch: async () => ({ counts: peers === "voting" }) },
   };
   const parts = {
     self: { cluster: "founding", bootstrap: configuration },

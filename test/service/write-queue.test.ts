@@ -84,11 +84,12 @@ test("a burst soon fills a fast link, and the window is small again after a shor
 });
 
 test.each([
-  { kind: "writes", isUrgent: false, sent: ["first"] },
-  { kind: "renewals", isUrgent: true, sent: ["first", "second"] },
-])("a write that is in transit for over half a second stops only writes: $kind", (row) => {
+  { kind: "large writes", bytes: 5_000, sent: ["first"] },
+  { kind: "small writes", bytes: 10, sent: ["first", "second"] },
+  { kind: "renewals", bytes: 5_000, isUrgent: true, sent: ["first", "second"] },
+])("half a second in transit closes the window only for large writes: $kind", (row) => {
   const { seen, add, runFor } = setUp(row);
-  add("first", 10);
+  add("first", row.bytes);
   runFor(600);
   add("second", 10);
   runFor(100);

@@ -1,4 +1,4 @@
-/** What the members have last reported about themselves. A member that is silent keeps its entry. */
+/** What the members have last reported about themselves. A silent member keeps its entry. */
 import type { RaftNode } from "../../core/driver/node.ts";
 import type { Quota } from "../../core/kv/commands/command.ts";
 import { membersOf } from "../../core/raft/membership.ts";

@@ -191,7 +191,7 @@ export class Placement {
     return members;
   }
 
-  /** A member of the previous release records no slow link, so it would be tried again and again. */
+  /** A member of the previous release keeps no mark, so it would be tried again and again. */
   #mayHandOver(cause: Cause): boolean {
     const { node, isCurrentRelease } = this.#deps;
     if (!isLinkCause(cause)) return true;

@@ -1,6 +1,6 @@
 /**
- * Decides whether a working leader hands over, and to whom (docs/DESIGN-NOTES.md#placing-the-leader).
- * All causes share one ranking of the members, so no handover undoes another.
+ * Decides whether a working leader hands over, and to whom. All causes share one ranking of the
+ * members, so no handover undoes another (docs/DESIGN-NOTES.md#placing-the-leader).
  */
 import { isQuorum } from "../../core/raft/quorum.ts";
 import type { Configuration, NodeId } from "../../core/raft/types.ts";
@@ -40,14 +40,15 @@ const MUCH_FASTER_RATIO = 2;
 
 /** Returns null if the leader should stay. */
 export function chooseSuccessor(cause: Cause, situation: Situation): Successor | null {
-  const { leader, others } = situation;
-  const isBetter = (member: Member): boolean => rankOf(member) < rankOf(leader);
+  const { others } = situation;
   switch (cause) {
-    case "low disk":
-      return mayFormQuorum(situation, "isDiskLow") ? best(others.filter(isBetter)) : null;
+    case "low disk": {
+      const withSpace = others.filter(({ isDiskLow }) => !isDiskLow);
+      return mayFormQuorum(situation, "isDiskLow") ? best(withSpace) : null;
+    }
     case "lagging disk": {
-      const faster = others.filter((member) => isBetter(member) && !member.diskLags);
-      return mayFormQuorum(situation, "diskLags") ? best(faster) : null;
+      const healthy = others.filter((member) => rankOf(member) === 0);
+      return mayFormQuorum(situation, "diskLags") ? best(healthy) : null;
     }
     case "no space in reach":
       return best(others.filter((member) => !member.isDiskLow));

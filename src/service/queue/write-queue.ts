@@ -161,7 +161,8 @@ export class WriteQueue {
 
   /** An overdue write shows that the link is full, long before its delivery shrinks the window. */
   #hasOverdueWrite(now: number): boolean {
-    if (this.#deps.isUrgent || now - this.#oldestSentAt <= this.#targetMs) return false;
+    if (this.#deps.isUrgent || this.#window.isNearlyEmpty) return false;
+    if (now - this.#oldestSentAt <= this.#targetMs) return false;
     this.#noteDeliveries();
     const [oldest] = this.#sent;
     this.#oldestSentAt = oldest?.sentAt ?? now;

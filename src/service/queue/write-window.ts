@@ -12,6 +12,8 @@ const BURST_GROWTH_MAX = 8;
  * because the measured time includes round trips in which the link was idle.
  */
 const BURST_TARGETS = 2;
+/** This share of the minimum always remains, because a delay may have another cause than load. */
+const FLOOR_SHARE = 1 / 8;
 
 export interface WindowOptions {
   /** How long a write should be in transit at most. */
@@ -40,7 +42,13 @@ export class WriteWindow {
     const { minBytes, mayShrink } = this.#options;
     const measuredBytes = Math.max(this.#carriedBytesAt(now), this.#burstBytesAt(now));
     // Each node has a minimum of its own, so it must shrink faster than the latency grows.
-    return (mayShrink ? this.#timelyShare ** 2 : 1) * minBytes + measuredBytes;
+    const share = mayShrink ? Math.max(this.#timelyShare ** 2, FLOOR_SHARE) : 1;
+    return share * minBytes + measuredBytes;
+  }
+
+  /** Whether the writes in transit are too few to be the cause of a delay. */
+  get isNearlyEmpty(): boolean {
+    return this.#transitBytes < FLOOR_SHARE * this.#options.minBytes;
   }
 
   /** The size of the next write does not matter, so a write of any size gets its turn. */

@@ -226,9 +226,11 @@ function defaultHandlers(received: Message[], forwarded): PeerHandlers {
     report: () => REPORT,
     swap: () => new Uint8Array(),
     catchUp: () => Promise.resolve(true),
+    lateWrites: () => true,
+    relayRenewals: (_sender, renewals) => renewals.map(() => null),
     traffic: () => [],
     commitIndex: () => 0,
-    renew: (_sender, renewals) => renewals.map(() => null),
+    renew: (_sender, renewals) => renewals.map(() => ({ type: "again" })),
     origin: () => ({ type: "foreign" }),
   };
 }

@@ -7,9 +7,9 @@ import { ReliableCluster } from "../../verify/sim/reliable-cluster.ts";
 import { leaderOf } from "../../verify/sim/sim-node.ts";
 import { keyFor, linearizable, putOf } from "../lab.ts";
 
-async function start(limits = {}) {
+async function start(given = {}, limits = {}) {
   const options = { nodes: 3, trailingEntries: 20, repeatPercent: 0, windowMessages: 100 };
-  const cluster = new ReliableCluster("lag", options, limits);
+  const cluster = new ReliableCluster("lag", { ...options, ...given }, limits);
   const { nodes, events, network } = cluster;
   const serviceOf = (node) => cluster.services.serviceOf(node);
   for (const node of nodes) node.start();
@@ -220,8 +220,8 @@ describe("no watch ends", () => {
   });
 
   test("if all links are so slow that reads time out", async () => {
-    // With the simulator's tiny window, the writes would be late, and the leader would hand over.
-    const run = await start({ writes: serviceLimits(0, {}).writes });
+    // With the simulator's tiny windows, the writes would be late, and the leader would hand over.
+    const run = await start({ windowBytes: 1_000_000 }, { writes: serviceLimits(0, {}).writes });
     run.congest(run.nodes, 0.2, 1_500);
     await run.writeFor(50_000);
     expect(run.serviceOf(run.follower).readProbe.isPassing).toBe(false);

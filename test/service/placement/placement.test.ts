@@ -234,7 +234,7 @@ describe("a leader hands over for its disk", () => {
   });
 });
 
-test("a mark lasts twice as long each time that it returns, and starts anew after a long time", () => {
+test("a mark lasts twice as long each time that it returns, unless that takes long", () => {
   const mark = new SlowLinkMark(MINUTE_MS);
   const minutes = [0, 1, 4, 9, 100].map((minute) => {
     mark.set(1, minute * MINUTE_MS);

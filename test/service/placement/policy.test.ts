@@ -5,8 +5,8 @@ import { configurationOf } from "../../../src/core/raft/membership.ts";
 import { chooseSuccessor } from "../../../src/service/placement/policy.ts";
 
 /**
- * A member is described by words: `ok`, `low`, `lags`, `behind`, `down`, or the rate that it carried
- * as a slow leader.
+ * A member is described by words: `ok`, `low`, `lags`, `behind`, `down`, or the rate that it
+ * carried as a slow leader.
  */
 function situationOf(descriptions: readonly string[], leaderAt = 0) {
   const members = descriptions.map((description, at) => {
@@ -40,6 +40,7 @@ test.each([
   ["lagging disk", "lags, low, ok", "n3"],
   ["lagging disk", "lags, 100, low", null],
   ["lagging disk", "lags, lags, ok", null],
+  ["lagging disk", "lags 900, 100, 100", null],
   ["lagging disk", "lags, lags, ok, ok, ok", "n3"],
   ["slow link", "100, ok, ok", "n2 forced"],
   ["slow link", "100, low, ok", "n3 forced"],
@@ -64,16 +65,17 @@ test.each([
   expect(successor && `${successor.id}${successor.isForced ? " forced" : ""}`).toBe(expected);
 });
 
-test("with lasting handicaps, no member leads more than twice", () => {
+test("with lasting handicaps, the handovers end", async () => {
   const member = fc.record({
     disks: fc.subarray(["low", "lags"]),
     linkBytesPerS: fc.constantFrom(null, 100, 150, 1_000),
   });
   const cluster = fc.constantFrom(3, 5).chain((size) => fc.tuple(...Array(size).fill(member)));
-  for (const members of fc.sample(cluster, { seed: 1, numRuns: 3_000 })) {
+  const property = fc.property(cluster, (members) => {
     const terms = members.map(() => 0);
     for (let at = 0; at !== null; ) {
-      expect(++terms[at]).toBeLessThanOrEqual(2);
+      terms[at] += 1;
+      expect(terms.reduce((sum, count) => sum + count)).toBeLessThanOrEqual(2 * members.length);
       // A slow link is known only once its member has led.
       const descriptions = members.map(({ disks, linkBytesPerS }, each) =>
         ["ok", ...disks, terms[each] > 0 ? linkBytesPerS : null].filter(Boolean).join(" "),
@@ -87,5 +89,6 @@ test("with lasting handicaps, no member leads more than twice", () => {
       ].filter(Boolean);
       at = successor === undefined ? null : Number(successor.id.slice(1)) - 1;
     }
-  }
+  });
+  await fc.assert(property, { seed: 1, numRuns: 5_000 });
 });

@@ -19,6 +19,7 @@ export const COMBINED_RULES = [
   healthyMajority,
   failover,
   diskHandicap,
+  slowedInPause,
 ];
 
 function drawCauses(cluster: LinkCluster, all: readonly string[], counts: number[]): Set<string> {
@@ -106,6 +107,23 @@ async function diskHandicap(start: StartCluster): Promise<LinkCluster> {
   await cluster.runFor(RECOVERY_MS);
   assert(healthy.includes(cluster.leader), "a member with a bad disk still leads");
   assert(cluster.electedAt.length <= 2, `${cluster.electedAt.length} elections for two bad disks`);
+  return cluster;
+}
+
+/** A link that has become slow between two bursts costs no lock. */
+async function slowedInPause(start: StartCluster): Promise<LinkCluster> {
+  const cluster = await start();
+  const { nodes, leader, random } = cluster;
+  const checkLocks = await manyLocks(cluster, nodes, 10);
+  const node = random.pick(nodes);
+  const burst = () => Array.from({ length: 100 }, () => cluster.write(node, 40_000));
+  if (random.chance(50)) distantMembers(cluster);
+  const first = burst();
+  await cluster.runUntil("the burst ends", TIMEOUT_MS, () => first.every((it) => it.isStored));
+  await cluster.runFor(random.pick([600, 1_000, 3_000]));
+  cluster.shape([leader], { ...FAST, upMbits: (nodes.length - 1) / 2 });
+  burst();
+  await runChecking(cluster, 15_000, checkLocks);
   return cluster;
 }
 

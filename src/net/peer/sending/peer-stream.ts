@@ -46,14 +46,16 @@ interface PendingCall extends PromiseWithResolvers<Uint8Array> {
   readonly end: number;
 }
 
-/** The limit on bytes that the peer has not confirmed reading. */
-const WINDOW_BYTES = 2 * 1024 * 1024;
+/** The limit on bytes that the peer has not confirmed reading, and so on those per round trip. */
+const WINDOW_BYTES = 4 * 1024 * 1024;
 /** The stream sends a ping after this many bytes. */
-const PING_BYTES = WINDOW_BYTES / 4;
+const PING_BYTES = WINDOW_BYTES / 8;
 /** Besides pinging by volume, the stream pings this many times per timeout. */
 const PINGS_PER_TIMEOUT = 2;
 /** A timeout grows by about a second for each MiB that is on its way. */
 const BYTES_PER_MS = 1024;
+/** Further bytes do not extend a timeout, so that a dead peer is noticed soon. */
+const TIMED_BYTES_MAX = 2 * 1024 * 1024;
 const EMPTY = new Uint8Array(0);
 
 /**
@@ -137,7 +139,7 @@ export class PeerStream {
   /** Closes the stream unless the peer responds in time. */
   async ping(): Promise<void> {
     const { roundTrips, socket } = this.#options;
-    const bytes = Math.min(this.unreadBytes, WINDOW_BYTES);
+    const bytes = Math.min(this.unreadBytes, TIMED_BYTES_MAX);
     const timeoutMs = transferTimeoutMs(this.#options.timeoutMs, bytes);
     const sentAt = performance.now();
     const response = this.call({ kind: PING, body: EMPTY, timeoutMs, outlastsBacklog: true });
