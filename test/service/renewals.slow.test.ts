@@ -56,22 +56,18 @@ describe("while a node's window is full", () => {
 
   test("renewals pass the writes, even if those have used up the node's limit", async () => {
     const writes = { writesMax: 2, bytesMax: 1_000_000, windowBytesMin: 1_000 };
-    const { follower, held, holding } = await start({ limits: { writes } });
-    const gate = Promise.withResolvers<void>();
-    const arrived = Promise.withResolvers<void>();
-    lab.onCall = ({ type }) => {
-      if (type !== "forward") return Promise.resolve();
-      lab.onCall = () => Promise.resolve();
-      arrived.resolve();
-      return gate.promise;
-    };
-    const put = () => follower.service.write(putOf("k", "x".repeat(50_000)), within(30_000));
+    const { leader, follower, held, holding } = await start({ limits: { writes } });
+    lab.isLost = ({ type }) => type === "append";
+    const put = () => leader.service.write(putOf("k", "x".repeat(50_000)), within());
+    const { lastIndex } = leader.core.log;
     const blocked = [put(), put()];
-    await arrived.promise;
     expect(await failure(put())).toMatchObject({ code: "OVERLOADED" });
-    expect(await follower.service.renew(LEASE, within())).toMatchObject({ id: LEASE });
-    expect(await follower.service.locks.renew(holding, TTL_MS, within())).toEqual(held);
-    gate.resolve();
+    const lease = follower.service.renew(LEASE, within());
+    const lock = follower.service.locks.renew(holding, TTL_MS, within());
+    // The second put still waits for room in the window.
+    await eventually(() => expect(leader.core.log.lastIndex).toBe(lastIndex + 3));
+    lab.isLost = () => false;
+    expect([await lease, await lock]).toMatchObject([{ id: LEASE }, held]);
     await Promise.all(blocked);
   });
 });
@@ -226,7 +222,27 @@ describe("a renewal whose call to the leader is delayed", () => {
   });
 });
 
+test("a leader that has lost its quorum appends no renewal, and says so", async () => {
+  const { leader, holding } = await start();
+  lab.cut(leader.id);
+  const { lastIndex } = leader.core.log;
+  const renewals = [
+    leader.service.renew(LEASE, within(3_000)),
+    leader.service.locks.renew(holding, TTL_MS, within(3_000)),
+  ];
+  for (const error of await Promise.all(renewals.map(failure)))
+    expect(error).toMatchObject({ code: "NO_LEADER", outcome: "not_applied" });
+  expect(leader.core.log.lastIndex).toBe(lastIndex);
+});
+
 describe("beside the previous release", () => {
+  test("a follower renews its waiters by itself, because they have no user", async () => {
+    const { follower } = await start({ isMixed: true });
+    const lease = await follower.service.renew(LEASE, { ...within(), author: "node" });
+    expect(lease).toMatchObject({ id: LEASE });
+    expect(lab.calls.map(({ type }) => type)).not.toContain("renew");
+  });
+
   test("the leader changes no TTL for a follower", async () => {
     const { leader, held, holding } = await start();
     const target = { type: "lock", ...holding, ttlMs: TTL_MS / 2 };

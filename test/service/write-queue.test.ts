@@ -78,7 +78,7 @@ test("a burst soon fills a fast link, and the window is small again after a shor
   while (deliverAfter(10) > 0);
   // The queue asks for deliveries only while writes wait. The last ones end by being applied.
   for (const ticket of tickets) queue.onDelivered(ticket);
-  runFor(600);
+  runFor(100);
   for (let at = 0; at < 300; at++) add(at, 1_000);
   expect(seen.sent.length - 500).toBe(rounds[0]);
 });

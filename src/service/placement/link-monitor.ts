@@ -38,6 +38,7 @@ const SLOWER_RATIO = 1.25;
 export class LinkMonitor {
   readonly #backlog: Pick<Backlog, "links" | "largestUncommittedBytes">;
   readonly #timeouts: Pick<Timeouts, "peerMs" | "requestMs">;
+  #congestedAt = Number.NEGATIVE_INFINITY;
   #lateAt = Number.NEGATIVE_INFINITY;
   /** When each follower last reported that its forwarded writes stay unanswered. */
   readonly #forwardsSlowlyAt = new Map<NodeId, number>();
@@ -66,7 +67,9 @@ export class LinkMonitor {
     const links = this.#backlog.links();
     const receivedBytes = links.reduce((sum, link) => sum + link.receivedBytes, 0);
     const sentBytes = links.reduce((sum, link) => sum + link.transitBytes, receivedBytes);
-    const isCongested = this.#isCongested(status, links, now);
+    if (this.#isCongested(status, links, now)) this.#congestedAt = now;
+    // The queues keep a backlog short, so single samples miss it.
+    const isCongested = now - this.#congestedAt < peerMs;
     if (this.#period === null && !isCongested) {
       this.#measurePeak({ receivedBytes, sentBytes }, now);
       return null;

@@ -251,7 +251,7 @@ export class WriteQueue {
     ticket.sentAt = now;
     ticket.term = this.#deps.leaders.now.term;
     this.#sent.add(ticket);
-    this.#window.onSent(ticket.bytes);
+    this.#window.onSent(ticket.bytes, now);
     this.#late.onSent(ticket.bytes);
   }
 

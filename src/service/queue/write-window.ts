@@ -14,6 +14,8 @@ const BURST_GROWTH_MAX = 8;
 const BURST_TARGETS = 2;
 /** This share of the minimum always remains, because a delay may have another cause than load. */
 const FLOOR_SHARE = 1 / 8;
+/** A busy client sends its next write much sooner than this after the last one has ended. */
+const PAUSE_MS = 50;
 
 export interface WindowOptions {
   /** How long a write should be in transit at most. */
@@ -56,7 +58,9 @@ export class WriteWindow {
     return this.#transitBytes >= this.bytesAt(now);
   }
 
-  onSent(bytes: number): void {
+  onSent(bytes: number, now: number): void {
+    const isAfterPause = this.#transitBytes === 0 && now - this.#carriedAt > PAUSE_MS;
+    if (isAfterPause) this.#carriedBytes = 0;
     this.#transitBytes += bytes;
   }
 
@@ -84,7 +88,7 @@ export class WriteWindow {
 
   #carriedBytesAt(now: number): number {
     const age = (now - this.#carriedAt) / this.#options.targetMs;
-    return age > 1 ? 0 : this.#carriedBytes * Math.exp(-age);
+    return this.#carriedBytes * Math.exp(-age);
   }
 
   #burstBytesAt(now: number): number {

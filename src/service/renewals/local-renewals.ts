@@ -1,4 +1,5 @@
 /** Checks a renewal against this node's state, and writes it to the log. */
+import type { RaftNode } from "../../core/driver/node.ts";
 import { leaseKeyRequirements } from "../../core/kv/auth/authorize.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import { uint64Of } from "../../lib/bytes.ts";
@@ -19,6 +20,7 @@ export type LockTarget = Extract<Renewal["target"], { readonly type: "lock" }> &
 };
 
 export interface LocalRenewalsDeps {
+  readonly node: Pick<RaftNode<unknown>, "readIndex" | "whenReached">;
   readonly store: KvStore;
   readonly clock: Clock;
   readonly timeouts: Pick<Timeouts, "silenceMs">;
@@ -42,10 +44,11 @@ export class LocalRenewals {
 
   /** Renews only in the term of the request, because its sender repeats it in the next term. */
   async renew(renewal: Renewal, deadline: Millis): Promise<RenewalReply> {
-    const { leaders, readBarrier } = this.#deps;
+    const { leaders, clock } = this.#deps;
     try {
-      await readBarrier.waitForReadIndex(deadline);
-      return leaders.now.term === renewal.term ? await this.#write(renewal, deadline) : AGAIN;
+      const isReady = (await this.#catchUp(deadline)) && clock.now() < deadline;
+      const isInTerm = leaders.now.term === renewal.term;
+      return isReady && isInTerm ? await this.#write(renewal, deadline) : AGAIN;
     } catch (error) {
       const { code, message, retryable, outcome } = asServiceError(error);
       // That error would describe this node, and not the one that the client has called.
@@ -53,6 +56,20 @@ export class LocalRenewals {
       // A renewal is safe to repeat.
       return { type: "failed", code, message, retryable: retryable || outcome === "unknown" };
     }
+  }
+
+  /** Resolves to false if this node loses its leadership first. */
+  #catchUp(deadline: Millis): Promise<boolean> {
+    const { leaders, node, readBarrier } = this.#deps;
+    // A follower renews by itself only beside the previous release.
+    if (leaders.leader !== leaders.self)
+      return readBarrier.waitForReadIndex(deadline).then(() => true);
+    return new Promise((resolve) => {
+      node.readIndex((index) => {
+        if (index === null) resolve(false);
+        else node.whenReached(index, () => resolve(true));
+      });
+    });
   }
 
   async #write({ author, client, target }: Renewal, deadline: Millis): Promise<RenewalReply> {

@@ -52,6 +52,10 @@ export class RemoteRenewals {
   }
 
   async renew(renewal: Renewal, deadline: Millis): Promise<RemoteReply> {
+    const { leaders, isCurrentRelease } = this.#deps;
+    // The previous release would take a renewal by this node for one by an anonymous client.
+    if (renewal.author === "node" && !isCurrentRelease(leaders.leader ?? leaders.self))
+      return this.#local.renew(renewal, deadline);
     const reply = await new Promise<RemoteReply | null>((resolve) => {
       this.#calls.submit({ renewal, deadline }, resolve);
     });

@@ -29,7 +29,7 @@ import { RenewalTurns } from "./renewal-turns.ts";
 export interface RenewerDeps extends LocalRenewalsDeps, RemoteRenewalsDeps {
   readonly permissions: Pick<Permissions, "authorize" | "currentUserOf">;
   readonly readBarrier: Pick<ReadBarrier, "checkForwarding" | "waitForReadIndex">;
-  readonly timeouts: Pick<Timeouts, "peerMs" | "requestMs" | "silenceMs">;
+  readonly timeouts: Pick<Timeouts, "catchUpMs" | "peerMs" | "requestMs" | "silenceMs">;
 }
 
 type RenewedOf<Target extends RenewalTarget> = Extract<Renewed, Pick<Target, "type">>;
@@ -98,7 +98,7 @@ export class Renewer {
           if (!reply.sent || target.type === "lease") return request.retry();
           // A late copy could undo the TTL of the client's next renewal. A new term excludes that.
           unansweredTerm = term;
-          return request.retry(timeouts.peerMs);
+          return request.retry(timeouts.catchUpMs + timeouts.peerMs);
         }
         if (reply.type === "again") return request.retry();
         if (reply.type === "failed" && reply.retryable && unconfirmed > 0) return fail();

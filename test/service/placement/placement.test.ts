@@ -130,6 +130,14 @@ describe("a leader hands over for its links", () => {
     expect((await leader.run(2 * LASTING_MS, OVERLOAD))?.target).toBe(row.target);
   });
 
+  test("if the backlog is short in every other sample", async () => {
+    const leader = new Fixture();
+    const transfers = [];
+    for (let ms = 0; ms < 2 * LASTING_MS; ms += 2 * STEP_MS)
+      transfers.push(await leader.run(STEP_MS, OVERLOAD), await leader.run(STEP_MS, {}));
+    expect(transfers.filter(Boolean)).toHaveLength(1);
+  });
+
   test("only once, unless another member has led meanwhile", async () => {
     const leader = new Fixture();
     await leader.run(2 * LASTING_MS, OVERLOAD);
@@ -157,11 +165,11 @@ describe("a leader with congested links stays", () => {
     expect(await leader.run(3 * LASTING_MS, { congested: FOLLOWERS })).toBeNull();
   });
 
-  test("if its links are free for half of the time", async () => {
+  test("if its links are free for most of the time", async () => {
     const leader = new Fixture();
     for (let burst = 0; burst < 4; burst++) {
-      expect(await leader.run(LASTING_MS - 1_000, OVERLOAD)).toBeNull();
-      expect(await leader.run(LASTING_MS - 1_000, { late: ["n1"] })).toBeNull();
+      expect(await leader.run(LASTING_MS - 2_000, OVERLOAD)).toBeNull();
+      expect(await leader.run(LASTING_MS, { late: ["n1"] })).toBeNull();
     }
   });
 
@@ -190,6 +198,7 @@ describe("a leader with congested links stays", () => {
     const leader = new Fixture();
     leader.reported.n2 = { slowLinkBytesPerS: 100_000 };
     await leader.run(2 * LASTING_MS, OVERLOAD);
+    await leader.run(1_000, {});
     leader.reported.n2 = {};
     expect(await leader.run(MINUTE_MS, {})).toBeNull();
     expect(leader.placement.handicaps.slowLinkBytesPerS).not.toBeNull();

@@ -20,6 +20,7 @@ export const COMBINED_RULES = [
   failover,
   diskHandicap,
   slowedInPause,
+  manyClients,
 ];
 
 function drawCauses(cluster: LinkCluster, all: readonly string[], counts: number[]): Set<string> {
@@ -110,6 +111,20 @@ async function diskHandicap(start: StartCluster): Promise<LinkCluster> {
   return cluster;
 }
 
+/** The leader gives way if many clients overload its uplink, although the queue keeps it short. */
+async function manyClients(start: StartCluster): Promise<LinkCluster> {
+  const cluster = await start();
+  const { nodes, leader, random } = cluster;
+  cluster.shape([leader], { ...FAST, upMbits: random.pick([2, 4]) });
+  const bytes = random.pick([10_000, 100_000]);
+  const node = random.pick([leader, random.pick(nodes)]);
+  const write = () => leader.leads && cluster.write(node, bytes, { onEnd: () => next() });
+  const next = () => cluster.events.after(1, write);
+  for (let client = 0; client < 200; client++) next();
+  await cluster.runUntil("a handover", RECOVERY_MS - TIMEOUT_MS, () => !leader.leads);
+  return cluster;
+}
+
 /** A link that has become slow between two bursts costs no lock. */
 async function slowedInPause(start: StartCluster): Promise<LinkCluster> {
   const cluster = await start();
@@ -120,7 +135,7 @@ async function slowedInPause(start: StartCluster): Promise<LinkCluster> {
   if (random.chance(50)) distantMembers(cluster);
   const first = burst();
   await cluster.runUntil("the burst ends", TIMEOUT_MS, () => first.every((it) => it.isStored));
-  await cluster.runFor(random.pick([600, 1_000, 3_000]));
+  await cluster.runFor(random.pick([100, 600, 3_000]));
   cluster.shape([leader], { ...FAST, upMbits: (nodes.length - 1) / 2 });
   burst();
   await runChecking(cluster, 15_000, checkLocks);

@@ -75,7 +75,7 @@ test.each(sized([1, 2, 4], [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]))(
   },
 );
 
-test.each(sized([1, 3, 4, 5, 24], [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 20, 24, 30, 32]))(
+test.each(sized([1, 3, 4, 5, 6, 7], [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 20, 24, 30, 32]))(
   "combined seed %i: leadership settles, writes resume, and locks are kept",
   async (seed) => {
     const run = await runScenario(scenarioOf(`causes-${seed}`), { trace: false });

@@ -128,12 +128,12 @@ export const userRights: readonly Mutation[] = [
   },
   {
     id: "X14-renewal-by-old-rights",
-    breaks: "A lagging node renews leases with outdated permissions.",
+    breaks: "A deposed or lagging leader renews leases with outdated permissions.",
     edits: [
       {
         file: "src/service/renewals/local-renewals.ts",
-        from: "await readBarrier.waitForReadIndex(deadline);",
-        to: "",
+        from: "await this.#catchUp(deadline)",
+        to: "true",
       },
     ],
     tests: taken,
