@@ -142,10 +142,12 @@ test("a write is not sent after its deadline, even if its timer is late", () => 
 test.each([
   { behind: 0, refused: [] },
   { behind: 10 * WINDOW_BYTES, refused: ["hurried"] },
-])("a write close to its deadline gives way only to a full queue", ({ behind, refused }) => {
+  { bytes: WINDOW_BYTES, behind: 0, refused: ["hurried"] },
+])("a write close to its deadline gives way only to a full queue", (row) => {
+  const { bytes = 10, behind, refused } = row;
   const { seen, add, deliverAfter } = setUp();
   add("first", WINDOW_BYTES);
-  add("hurried", 10, 5_000);
+  add("hurried", bytes, 5_000);
   add("next", behind);
   deliverAfter(4_500);
   expect(seen.refused).toEqual(refused);

@@ -27,7 +27,8 @@ export function propose(
   data: readonly Uint8Array[],
   isUrgent: boolean,
 ): Position | ProposalRefusal {
-  if (core.role.kind !== "leader" || isClosed(core, core.role, isUrgent)) return "not_leader";
+  // The log must not grow during a leadership transfer, so that the target can catch up.
+  if (core.role.kind !== "leader" || core.role.transfer !== null) return "not_leader";
   // A leader that is being removed never learns whether entries after its removal are committed.
   if (memberOf(core.configuration, core.id) === undefined) return "not_leader";
   const bytes = data.reduce((sum, item) => sum + ENTRY_HEADER_BYTES + item.length, 0);
@@ -37,15 +38,6 @@ export function propose(
   for (const item of data) core.appendNew("command", item);
   core.role.proposedBytes += bytes;
   return first;
-}
-
-/**
- * The log must not grow during a leadership transfer, so that the target can catch up. But a slow
- * leader's backlog takes long, and urgent commands add little to it.
- */
-function isClosed({ log }: Core, { transfer }: Leader, isUrgent: boolean): boolean {
-  if (transfer === null) return false;
-  return !isUrgent || log.committed >= (transfer.handover?.backlogEnd ?? 0);
 }
 
 /**

@@ -1,7 +1,7 @@
 /** The role of a node in its term, and the state that belongs to that role. */
 import type { Progress } from "./progress.ts";
 import type { Millis } from "../../lib/clock.ts";
-import type { ClusterTime, Index, NodeId } from "./types.ts";
+import type { ClusterTime, NodeId } from "./types.ts";
 
 export type Role = Follower | Precandidate | Candidate | Leader;
 
@@ -59,8 +59,7 @@ export interface Transfer {
   readonly until: Millis;
   /** When to send or resend `timeoutNow` to the target. */
   askAt: Millis;
-  /** `backlogEnd` is the last entry at the start of the transfer. */
-  readonly handover?: Handover & { readonly backlogEnd: Index };
+  readonly handover: Handover | undefined;
 }
 
 /** Makes a transfer wait for a backlog on a slow link. */

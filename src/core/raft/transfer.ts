@@ -38,8 +38,7 @@ export function startTransfer(
   }
   const timeoutMs = core.electionTimer.timeoutMs(core.commitTimer.allowedMs(core.now));
   const until = (core.now + (handover?.timeoutMs ?? timeoutMs)) as Millis;
-  const backlog = handover && { handover: { ...handover, backlogEnd: core.log.lastIndex } };
-  role.transfer = { target: chosen, until, askAt: core.now, ...backlog };
+  role.transfer = { target: chosen, until, askAt: core.now, handover };
   dropLease(role);
   return { target: chosen };
 }
@@ -74,7 +73,7 @@ export function advanceTransfer(core: Core, leader: Leader): void {
   if ((leader.progress.get(target)?.ackedIndex ?? 0) < core.log.lastIndex) return;
   // In the next term, followers discard the entries that are still on their way to them. The
   // successor would have to send those entries again, ahead of all renewals.
-  if (handover !== undefined && deliveredIndex(core, leader) < handover.backlogEnd) return;
+  if (handover !== undefined && deliveredIndex(core, leader) < core.log.lastIndex) return;
   transfer.askAt = (core.now + core.options.heartbeatMs) as Millis;
   core.send(target, { type: "timeoutNow" });
 }

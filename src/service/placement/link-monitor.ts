@@ -14,6 +14,8 @@ import type { Timeouts } from "../../lib/timeouts.ts";
 export interface Overload {
   /** The most that the links can have carried to all followers together. */
   readonly bytesPerS: number;
+  /** The least time that they need for the entries in transit. */
+  readonly backlogMs: number;
   /** Whether they have carried clearly more in this term, without congestion. */
   readonly isSlowerThanBefore: boolean;
 }
@@ -87,9 +89,10 @@ export class LinkMonitor {
     if (period.netMs <= 0) this.#period = null;
     const hasLateWrites = now - this.#lateAt < requestMs / 2;
     if (!isCongested || !hasLateWrites || period.netMs < lastingMs) return null;
-    const bytesPerMs = Math.max(0, sentBytes - period.receivedBytesAtStart) / period.totalMs;
+    const bytesPerMs = Math.max(1, sentBytes - period.receivedBytesAtStart) / period.totalMs;
     const isSlowerThanBefore = SLOWER_RATIO * bytesPerMs < this.#peakBytesPerMs;
-    return { bytesPerS: Math.ceil(1_000 * bytesPerMs), isSlowerThanBefore };
+    const backlogMs = (sentBytes - receivedBytes) / bytesPerMs;
+    return { bytesPerS: Math.ceil(1_000 * bytesPerMs), backlogMs, isSlowerThanBefore };
   }
 
   /** Whether every quorum needs a congested link. */

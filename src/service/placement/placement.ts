@@ -42,6 +42,8 @@ interface Tenure {
   sampledAt: number;
   /** For how long the disk has lagged without a break. */
   diskLagMs: number;
+  /** See `Overload.backlogMs`. */
+  backlogMs: number;
   /** When the present causes began. Null while there is none. */
   troubledAt: number | null;
 }
@@ -116,6 +118,7 @@ export class Placement {
         links,
         sampledAt: now,
         diskLagMs: 0,
+        backlogMs: 0,
         troubledAt: null,
       };
       return;
@@ -137,7 +140,7 @@ export class Placement {
     if (tenure.troubledAt === null || status.transferTo !== null) return;
     const isLinkSlow = causes.some(isLinkCause);
     const leader = { ...this.handicaps, id: status.id };
-    const others = this.#others(tenure.troubledAt, isLinkSlow);
+    const others = this.#others(isLinkSlow ? tenure.startedAt : tenure.troubledAt, isLinkSlow);
     for (const cause of causes) {
       if (now < (this.#retryAt.get(cause) ?? now) || !this.#mayHandOver(cause)) continue;
       const successor = chooseSuccessor(cause, { ...status, leader, others });
@@ -156,6 +159,7 @@ export class Placement {
     if (capacity().isDiskLow) causes.push("low disk");
     const overload = tenure.links.sample(status, now, elapsedMs);
     if (overload !== null) {
+      tenure.backlogMs = overload.backlogMs;
       this.#mark.set(overload.bytesPerS, now);
       causes.push(overload.isSlowerThanBefore ? "slower link" : "slow link");
     }
@@ -172,10 +176,10 @@ export class Placement {
     return causes;
   }
 
-  /** The members that have reported since the trouble began, because it may have hit them too. */
-  #others(troubledAt: number, isLinkSlow: boolean): readonly Member[] {
+  /** Omits older reports than `oldestAt`, because a disk's trouble may have hit others too. */
+  #others(oldestAt: number, isLinkSlow: boolean): readonly Member[] {
     const { node, reports, clock, timeouts, guard } = this.#deps;
-    const since = Math.max(troubledAt, clock.now() - timeouts.silenceMs);
+    const since = Math.max(oldestAt, clock.now() - timeouts.silenceMs);
     const responding = node.backlog.links().filter(({ canVote }) => canVote);
     const members = responding.flatMap(({ id, canTakeOver, keepsUp }): Member | [] => {
       const known = reports.reportOf(id);
@@ -204,7 +208,9 @@ export class Placement {
     // If this node leads again after stepping down, the others could not elect one of their own.
     const waitMs = isForced ? this.#mark.durationMs : timeouts.silenceMs;
     this.#retryAt.set(cause, now + (cause === "no space in reach" ? timeouts.absenceMs : waitMs));
-    const timeoutMs = isForced ? timeouts.catchUpMs : timeouts.requestMs;
+    // Renewals wait meanwhile, so a leader does not wait for a backlog that takes much longer.
+    const limitMs = timeouts.catchUpMs + timeouts.peerMs;
+    const timeoutMs = isForced && (this.#tenure?.backlogMs ?? 0) > 2 * limitMs ? 0 : limitMs;
     const onStarted = (result: unknown): void => {
       if (typeof result === "string") this.#retryAt.delete(cause);
     };

@@ -244,7 +244,7 @@ export class WriteQueue {
     const leftMs = write.deadline - now;
     if (leftMs <= 0) return true;
     if (leftMs >= Math.min(now - addedAt, LATENCY_MARGIN * this.#window.latencyMs)) return false;
-    return this.#waitingBytes - bytes >= this.#window.bytesAt(now);
+    return this.#waitingBytes > bytes && this.#waitingBytes >= this.#window.bytesAt(now);
   }
 
   #noteSent(ticket: Ticket, now: number): void {

@@ -93,16 +93,12 @@ describe("the leader", () => {
 });
 
 describe("a handover", () => {
-  test("accepts only renewals until the backlog is committed", () => {
+  test("appends nothing, and asks the successor to campaign when it has the whole log", () => {
     const leader = new BackloggedLeader();
     leader.handOver(true);
-    const propose = (isUrgent) => leader.raft.propose([new Uint8Array(1)], leader.now, isUrgent);
-    expect(propose(false)).toBe("not_leader");
-    expect(propose(true)).toHaveProperty("index");
-    leader.drain();
+    expect(leader.raft.propose([new Uint8Array(1)], leader.now, true)).toBe("not_leader");
     const { messages } = leader.acknowledge("n2");
     expect(messages).toContainEqual(expect.objectContaining({ type: "timeoutNow", to: "n2" }));
-    expect(propose(true)).toBe("not_leader");
   });
 
   test("waits until a quorum has received the backlog, but not for its acknowledgements", () => {

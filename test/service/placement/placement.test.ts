@@ -38,7 +38,7 @@ class Fixture {
       keepsUp: !has("behind", id),
       isCongested: has("congested", id),
       receivedBytes: this.#receivedBytes,
-      transitBytes: 0,
+      transitBytes: this.#conditions.transitBytes ?? 0,
     });
     const node = {
       status: () => ({
@@ -128,6 +128,14 @@ describe("a leader hands over for its links", () => {
     leader.reported.n2 = { slowLinkBytesPerS: 100_000 };
     await leader.run(25_000, row);
     expect((await leader.run(2 * LASTING_MS, OVERLOAD))?.target).toBe(row.target);
+  });
+
+  test.each([
+    { transitBytes: 100_000, timeoutMs: 3_000 },
+    { transitBytes: 1_000_000, timeoutMs: 0 },
+  ])("after $timeoutMs ms for a backlog of $transitBytes bytes", async (row) => {
+    const transfer = await new Fixture().run(2 * LASTING_MS, { ...OVERLOAD, ...row });
+    expect(transfer.timeoutMs).toBe(row.timeoutMs);
   });
 
   test("if the backlog is short in every other sample", async () => {

@@ -18,12 +18,16 @@ export function distantMembers(cluster: LinkCluster): void {
 }
 
 /** Every 1.5 s, a client at each of these nodes starts many writes at once. */
-export function bursts(cluster: LinkCluster, nodes: readonly SimNode[], timeoutMs: number): void {
+export function bursts(
+  cluster: LinkCluster,
+  nodes: readonly SimNode[],
+  { bytes, timeoutMs },
+): void {
   const count = cluster.random.pick([10, 50]);
   cluster.trace(`bursts of ${count} writes, with timeouts of ${timeoutMs} ms`);
   const burst = () => {
     for (const node of nodes)
-      for (let at = 0; at < count; at++) cluster.write(node, 40_000, { timeoutMs, isUsual: false });
+      for (let at = 0; at < count; at++) cluster.write(node, bytes, { timeoutMs, isUsual: false });
     cluster.events.after(1_500, burst);
   };
   burst();

@@ -45,7 +45,8 @@ async function noHandicap(start: StartCluster): Promise<LinkCluster> {
   const checkLocks = causes.has("locks") ? await manyLocks(cluster, nodes, 100) : () => {};
   if (causes.has("distance")) distantMembers(cluster);
   const timeoutMs = causes.has("short timeouts") ? 300 : TIMEOUT_MS;
-  if (causes.has("bursts")) bursts(cluster, random.pick([followers, nodes]), timeoutMs);
+  if (causes.has("bursts"))
+    bursts(cluster, random.pick([followers, nodes]), { bytes: 40_000, timeoutMs });
   if (causes.has("short timeouts")) impatientClients(cluster, nodes);
   await runChecking(cluster, 15_000, checkLocks);
   assert(cluster.electedAt.length === 0, "clients caused an election in a healthy cluster");
@@ -64,7 +65,8 @@ async function healthyMajority(start: StartCluster): Promise<LinkCluster> {
   const others = nodes.filter((node) => node !== leader);
   const [second, ...rest] = others;
   const clients = causes.has("failover") ? rest : others;
-  const count = 400 / others.length;
+  // The renewals alone take up to a third of the slow link.
+  const count = others.length === 2 ? 200 : 70;
   const checkLocks = causes.has("locks") ? await manyLocks(cluster, clients, count) : () => {};
   // The nearest member acknowledges first, so it looks like the best successor.
   cluster.shape(rest, { ...FAST, delayMs: 10 });
@@ -73,12 +75,13 @@ async function healthyMajority(start: StartCluster): Promise<LinkCluster> {
   cluster.shape([leader], { ...FAST, upMbits: 1 });
   if (causes.has("distance")) distantMembers(cluster);
   if (causes.has("slow disk")) random.pick([leader, second]).diskFaults.extraSyncMs = () => 300;
-  if (causes.has("bursts")) bursts(cluster, [random.pick(clients)], TIMEOUT_MS);
+  // One write from each node must fill the link for much less than a third of a lock's TTL.
+  const bytes = 80_000 / others.length ** 2;
+  const burst = { bytes: 2 * bytes, timeoutMs: TIMEOUT_MS };
+  if (causes.has("bursts")) bursts(cluster, [random.pick(clients)], burst);
   if (causes.has("failover")) events.after(random.between(0, 15_000), () => second.stop("power"));
   const bytesPerMs = (3 * BYTES_PER_MS_AND_MBIT) / others.length;
   const timeoutMs = causes.has("short timeouts") ? 800 : TIMEOUT_MS;
-  // One write from each node must fill the link for much less than a third of a lock's TTL.
-  const bytes = 80_000 / others.length ** 2;
   cluster.writeEvery(bytes / bytesPerMs, bytes, clients, timeoutMs);
   const onsetAt = events.now;
   await runChecking(cluster, RECOVERY_MS + SETTLED_MS, checkLocks);

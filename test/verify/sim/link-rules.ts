@@ -135,7 +135,8 @@ async function equallySlow(start: StartCluster): Promise<LinkCluster> {
   const comparison = `${JSON.stringify(got)}, and without handovers ${JSON.stringify(expected)}`;
   cluster.trace(comparison);
   assert(got.applied >= 0.8 * expected.applied, `too few writes were applied: ${comparison}`);
-  assert(got.stored >= 0.8 * expected.stored, `too few writes succeeded: ${comparison}`);
+  // A slight overload fills the queues slowly, but the pause of a handover fills them at once.
+  assert(got.stored >= 0.7 * expected.stored, `too few writes succeeded: ${comparison}`);
   return cluster;
 }
 

@@ -206,7 +206,7 @@ export const replication: readonly Mutation[] = [
     edits: [
       {
         file: proposals,
-        from: 'core.role.kind !== "leader" || isClosed(core, core.role, isUrgent)',
+        from: 'core.role.kind !== "leader" || core.role.transfer !== null',
         to: "core.leader === null",
       },
     ],
