@@ -2,8 +2,12 @@
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import { canVote, type RaftStatus } from "../../core/raft/status.ts";
-import type { NodeEvent, NodeReport, UploadClaim } from "../../net/peer/wire/report-codec.ts";
-import type { Placement } from "../placement/placement.ts";
+import type {
+  Handicaps,
+  NodeEvent,
+  NodeReport,
+  UploadClaim,
+} from "../../net/peer/wire/report-codec.ts";
 import type { ConsistencyCheck } from "./consistency-check.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 import type { ClientRequestStats } from "./client-request-stats.ts";
@@ -32,7 +36,7 @@ export interface StoreTotals extends QuotaUsage {
 export interface ReportedService {
   readonly members: Pick<Members, "view">;
   readonly memberSettings: Pick<MemberSettings, "own">;
-  readonly placement: Pick<Placement, "handicaps">;
+  readonly placement: { readonly handicaps: Handicaps };
   readonly load: ClientRequestStats;
   readonly timeouts: Pick<Timeouts, "silenceMs">;
   readonly consistencyCheck: ConsistencyCheck;

@@ -1,11 +1,13 @@
 /** The calls with which a follower has the leader renew leases and locks. */
-import type { AuthInfo } from "../../../core/kv/auth/users.ts";
 import { byteStringToText, textToByteString } from "../../../lib/buffer.nodejs.ts";
 import { byteString, byteStringToBytes } from "../../../lib/bytes.ts";
 import { checked, mapped, type ValueOf } from "../../../lib/codec.ts";
+import type { Call } from "../../request/call.ts";
 import { type ErrorCode, isErrorCode } from "../../request/errors.ts";
 import { FORWARD_COUNT_MAX } from "./protocol.ts";
 import * as wire from "./wire.ts";
+
+type AuthInfo = Exclude<Call["author"], "node" | null>;
 
 const { bool, either, fields, list, nullable, oneOf, term, tuple, uint, variants } = wire;
 

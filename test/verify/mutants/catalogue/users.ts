@@ -136,7 +136,7 @@ export const userRights: readonly Mutation[] = [
         to: "true",
       },
     ],
-    tests: taken,
+    tests: ["test/service/renewals.slow.test.ts"],
   },
   {
     id: "X14-strangers-at-the-start",
