@@ -23,9 +23,8 @@ browserTest("Recent changes keeps a mistake in view among renewals", async () =>
   const put = (key, value, ttl?) => api("PUT", `/v1/kv/${key}`, { value, ttl });
   const { token } = await api("POST", "/v1/locks/job", { owner: "web-1", ttl: 600 });
   const renew = async (times: number) => {
-    const once = () => api("PUT", "/v1/locks/job", { token, ttl: 600 });
-    for (let done = 0; done < times; done += 50)
-      await Promise.all(Array.from({ length: 50 }, once));
+    // Concurrent renewals would share a revision.
+    for (let done = 0; done < times; done++) await api("PUT", "/v1/locks/job", { token, ttl: 600 });
   };
   await put("billing/rate", "0.19");
   await api("DELETE", "/v1/kv?prefix=billing/");
