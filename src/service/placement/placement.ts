@@ -125,7 +125,8 @@ export class Placement {
     }
     this.#tenure = null;
     if (leader === null) return;
-    // Members that are simply down also leave no space in reach, whoever leads.
+    // If members are down, no leader reaches a quorum with enough space. A handover for that cause
+    // therefore keeps its retry delay.
     for (const cause of this.#retryAt.keys())
       if (cause !== "no space in reach") this.#retryAt.delete(cause);
   }
@@ -176,7 +177,7 @@ export class Placement {
     return causes;
   }
 
-  /** Omits older reports than `oldestAt`, because a disk's trouble may have hit others too. */
+  /** Ignores reports from before `oldestAt`, because one disk fault can affect many members. */
   #others(oldestAt: number, isLinkSlow: boolean): readonly Member[] {
     const { node, reports, clock, timeouts, guard } = this.#deps;
     const since = Math.max(oldestAt, clock.now() - timeouts.silenceMs);

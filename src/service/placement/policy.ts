@@ -90,15 +90,19 @@ function mayFormQuorum(
 function electedAmong(members: readonly Member[], situation: Situation): Successor | null {
   const { configuration, leader } = situation;
   if (!isQuorum(configuration, (id) => members.some((member) => member.id === id))) return null;
-  const withSpace = members.filter(({ isDiskLow }) => leader.isDiskLow || !isDiskLow);
-  return best(withSpace, true);
+  return best(withNoWorseDisk(members, leader), true);
+}
+
+/** A member with a low disk replaces a slow leader only if the leader's disk is low too. */
+function withNoWorseDisk(members: readonly Member[], leader: Handicaps): readonly Member[] {
+  return members.filter(({ isDiskLow }) => leader.isDiskLow || !isDiskLow);
 }
 
 function muchFaster({ leader, others }: Situation): Successor | null {
   const ownBytesPerS = leader.slowLinkBytesPerS ?? Number.POSITIVE_INFINITY;
   const bytesPerSOf = (member: Member): number => member.slowLinkBytesPerS ?? 0;
-  const faster = others
-    .filter((member) => bytesPerSOf(member) > MUCH_FASTER_RATIO * ownBytesPerS)
-    .filter(({ isDiskLow }) => leader.isDiskLow || !isDiskLow);
+  const faster = withNoWorseDisk(others, leader).filter(
+    (member) => bytesPerSOf(member) > MUCH_FASTER_RATIO * ownBytesPerS,
+  );
   return best(faster.toSorted((a, b) => bytesPerSOf(b) - bytesPerSOf(a)));
 }
