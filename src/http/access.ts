@@ -34,17 +34,17 @@ const DNS_NAME_CHARS_MAX = 255;
 /** Matches origins that are safe to put in a header. Client URLs come from other nodes. */
 const ORIGIN = /^https?:\/\/([\w.-]+|\[[\da-f:]+\])(:\d+)?$/;
 
-/**
- * Returns the origins of the other members' client URLs. They are allowed so that the console can
- * fail over from the member that served it.
- */
-export function memberOrigins({ service }: Gate): readonly string[] {
-  if (service === null) return [];
-  const { id } = service.raftStatus();
-  return service.members.view().members.flatMap(({ name, clientUrl }) => {
+/** Returns the origins of the members' client URLs, except for the member named `omitted`. */
+export function memberOrigins({ service }: Gate, omitted?: string): readonly string[] {
+  return (service?.members.view().members ?? []).flatMap(({ name, clientUrl }) => {
     const origin = URL.parse(clientUrl ?? "")?.origin ?? "";
-    return name !== id && ORIGIN.test(origin) ? origin : [];
+    return name !== omitted && ORIGIN.test(origin) ? origin : [];
   });
+}
+
+/** These origins are allowed so that the console can fail over from the member that served it. */
+export function otherMemberOrigins(gate: Gate): readonly string[] {
+  return memberOrigins(gate, gate.service?.raftStatus().id);
 }
 
 /** Checks the `Host` and `Origin` headers of requests, and sets the CORS headers. */

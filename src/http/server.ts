@@ -27,7 +27,7 @@ import { tlsConnectionOf } from "../lib/tls.nodejs.ts";
 import type { RequestStats } from "../lib/request-stats.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import type { Gate } from "../service/gate.ts";
-import { Access, type AccessRules, memberOrigins } from "./access.ts";
+import { Access, type AccessRules, otherMemberOrigins } from "./access.ts";
 import { bodyReceiver, type ReceiveBody } from "./body-receiver.ts";
 import {
   handleParserError,
@@ -126,7 +126,7 @@ export function createClientServer(options: ClientServerOptions): ClientServer {
     responder.fail(request, reply, known ?? internalError());
   };
   const renderError = (error: Failure) => responder.renderError(error, nextId());
-  const access = new Access(options.access, () => memberOrigins(gate));
+  const access = new Access(options.access, () => otherMemberOrigins(gate));
   const isRefused: IsRefused = (request, reply) => {
     const { raw } = request;
     const error = checkMessage(raw) ?? tlsRefusal(raw) ?? access.check(raw, reply.raw);

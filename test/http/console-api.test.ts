@@ -77,10 +77,11 @@ describe("the web console of another member", () => {
     expect(errorIn(await write(origin, "other.example")).code).toBe("HOST_NOT_ALLOWED");
   });
 
-  test("may send requests to the other members, but not load scripts from them", async () => {
+  // Behind a proxy, the node that has served the page is also a target for a failover.
+  test("may send requests to all members, but not load scripts from them", async () => {
     const policy = (await site.send("/ui")).headers["content-security-policy"].split("; ");
     expect(policy.filter((rule) => rule.includes("http"))).toEqual([
-      `connect-src 'self' ${others().join(" ")}`,
+      "connect-src 'self' http://n1.test:4001 http://n2.test:4001 http://n3.test:4001",
     ]);
   });
 });

@@ -287,10 +287,6 @@ describe.skipIf(browserPath === null)("the console", () => {
       await ui.click("Sign out");
       await ui.shows("Sign in", "h1");
       expect(new URL(ui.page.url()).origin).toBe(proxy.url);
-      // After a failed request, the console probes all members. The page's policy omits the node
-      // that has served it through the proxy, so the browser blocks that probe.
-      const isBlockedProbe = (error) => /\/ui\/sign-in.*Content Security Policy/.test(error);
-      ui.errors.splice(0, Infinity, ...ui.errors.filter((error) => !isBlockedProbe(error)));
     },
   );
 

@@ -1,7 +1,7 @@
 /** Serves the console. Its files are in `src/http/console`. */
 import { z } from "zod";
 import type { Gate } from "../../service/gate.ts";
-import { memberOrigins } from "../access.ts";
+import { memberOrigins, otherMemberOrigins } from "../access.ts";
 import { assetHandler, FILE_HEADERS, withConnectSources } from "../static-responses.ts";
 import { COMMON_ERRORS, component, json, NOT_SERVING_ERRORS, text } from "../openapi/common.ts";
 import { jsonResponse } from "../responses.ts";
@@ -25,6 +25,7 @@ export function uiRoutes(gate: Gate): readonly NodeRoute[] {
       isPublic: true,
       successes: { 200: text("text/html", FILE_HEADERS, "a page") },
       errors: [...COMMON_ERRORS, "NOT_READY"],
+      // Behind a proxy, another member can name this node as a target for a failover.
       handle: async (request) => withConnectSources(await index(request), memberOrigins(gate)),
     }),
     // A 401 and the policy of the page reveal the same, but each 401 is a line in the audit log.
@@ -34,7 +35,7 @@ export function uiRoutes(gate: Gate): readonly NodeRoute[] {
       errors: [...COMMON_ERRORS, ...NOT_SERVING_ERRORS],
       handle() {
         const required = gate.open().users.status.isEnabled;
-        return jsonResponse({ required, origins: memberOrigins(gate) });
+        return jsonResponse({ required, origins: otherMemberOrigins(gate) });
       },
     }),
     nodeRoute("/ui/{file}", "Get a file of the console", {
