@@ -87,7 +87,8 @@ export class LinkMonitor {
     period.netMs = Math.min(period.netMs + (isCongested ? 1 : -1) * elapsedMs, lastingMs + peerMs);
     if (isCongested) period.totalMs += elapsedMs;
     if (period.netMs <= 0) this.#period = null;
-    const hasLateWrites = now - this.#lateAt < requestMs / 2;
+    // This allows for rare writes, but excludes the timeouts of those that began the congestion.
+    const hasLateWrites = now - this.#lateAt < requestMs;
     if (!isCongested || !hasLateWrites || period.netMs < lastingMs) return null;
     const bytesPerMs = Math.max(1, sentBytes - period.receivedBytesAtStart) / period.totalMs;
     const isSlowerThanBefore = SLOWER_RATIO * bytesPerMs < this.#peakBytesPerMs;

@@ -138,6 +138,12 @@ describe("a leader hands over for its links", () => {
     expect(transfer.timeoutMs).toBe(row.timeoutMs);
   });
 
+  test("if writes are late only every few seconds", async () => {
+    const leader = new Fixture();
+    await leader.run(LASTING_MS - 4_000, OVERLOAD);
+    expect(await leader.run(5_000, { congested: FOLLOWERS })).toMatchObject({ target: "n2" });
+  });
+
   test("if the backlog is short in every other sample", async () => {
     const leader = new Fixture();
     const transfers = [];
