@@ -227,11 +227,14 @@ export class KvService {
     return this.memberSettings.explainNoSpace(deadline);
   }
 
-  #createRenewer(deps: Omit<RenewerDeps, "renewals" | "renewLock"> & RenewalsDeps): Renewer {
+  #createRenewer(
+    deps: Omit<RenewerDeps, "renewals" | "isLockRenewable" | "renewLock"> & RenewalsDeps,
+  ): Renewer {
     return new Renewer({
       ...deps,
       renewals: new Renewals(deps),
-      renewLock: (target, call) => this.locks.renewHere(target, call),
+      isLockRenewable: (target, actor) => this.locks.isRenewable(target, actor),
+      renewLock: (target, call, term) => this.locks.renewHere(target, call, term),
     });
   }
 

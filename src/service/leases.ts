@@ -67,7 +67,7 @@ export class Renewals {
     const deadline = Math.max(...all.map((each) => each.deadline)) as Millis;
     try {
       const command = encodeCommand({ type: "renew", ids: all.map(({ id }) => id) });
-      const result = await this.#deps.writer.write(command, deadline, true);
+      const result = await this.#deps.writer.write(command, deadline, { isUrgent: true });
       const leases = must(
         result.ok ? (result.leases ?? null) : null,
         "a lease renewal was refused",

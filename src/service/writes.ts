@@ -15,6 +15,7 @@ import type { KvResult, KvStore } from "../core/kv/store.ts";
 import { validateCommand } from "../core/kv/commands/validate.ts";
 import type { RaftNode } from "../core/driver/node.ts";
 import type { Outcome } from "../core/driver/waiters.ts";
+import type { Term } from "../core/raft/types.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import { PeerCallError } from "../net/peer/sending/peer-link.ts";
 import { ServiceError } from "../net/request/errors.ts";
@@ -70,6 +71,14 @@ interface Pending {
   readonly command: Uint8Array;
   readonly deadline: Millis;
   readonly lane: WriteLane;
+  readonly term: Term | undefined;
+}
+
+export interface WriteOptions {
+  /** An urgent command is a renewal, which passes other writes. */
+  readonly isUrgent?: boolean;
+  /** If set, the write fails with NO_LEADER instead of starting an attempt in another term. */
+  readonly term?: Term | undefined;
 }
 
 export class Writer {
@@ -87,6 +96,7 @@ export class Writer {
     command: PlainCommand | IdempotentCommand,
     actor: Actor,
     deadline: Millis,
+    term?: Term,
   ): Promise<KvResult> {
     const { permissions } = this.#deps;
     permissions.authorize(actor, "user");
@@ -95,7 +105,8 @@ export class Writer {
     const whole = author === null ? command : ({ type: "as", author, command } as const);
     const problem = validateCommand(whole, this.#deps.valueBytesMax);
     if (problem !== null) throw new ServiceError(problem.code, problem.message);
-    const applied = this.write(encodeValidatedCommand(whole), deadline, isRenewal(command));
+    const options = { isUrgent: isRenewal(command), term };
+    const applied = this.write(encodeValidatedCommand(whole), deadline, options);
     const plain = command.type === "once" ? command.command : command;
     this.#deps.traffic.onWrite(actor, plain);
     const written =
@@ -109,10 +120,10 @@ export class Writer {
 
   /**
    * Resolves to the result when the command is applied, which happens at most once. Otherwise
-   * rejects by the deadline, with a ServiceError that says whether it may still be applied. An
-   * urgent command is a renewal, which passes other writes.
+   * rejects by the deadline, with a ServiceError that says whether it may still be applied.
    */
-  write(command: Uint8Array, deadline: Millis, isUrgent = false): Promise<KvResult> {
+  write(command: Uint8Array, deadline: Millis, options: WriteOptions = {}): Promise<KvResult> {
+    const { isUrgent = false, term } = options;
     if (command.length > COMMAND_BYTES_MAX) return Promise.reject(tooLarge(command));
     const { load, clock, lanes } = this.#deps;
     const lane = isUrgent ? lanes.renewals : lanes.writes;
@@ -141,7 +152,7 @@ export class Writer {
         load.writes.observe(now, now - startedAt);
         resolve(result);
       };
-      new PendingWrite(this.#deps, { command, deadline, lane }, end).start();
+      new PendingWrite(this.#deps, { command, deadline, lane, term }, end).start();
     });
   }
 }
@@ -151,6 +162,7 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
   readonly deadline: Millis;
   readonly #deps: WriterDeps;
   readonly #lane: WriteLane;
+  readonly #term: Term | undefined;
   readonly #end: (result: KvResult | Error) => void;
   readonly #request: LeaderRequest;
   #isChecked = false;
@@ -166,13 +178,14 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
 
   constructor(
     deps: WriterDeps,
-    { command, deadline, lane }: Pending,
+    { command, deadline, lane, term }: Pending,
     end: (result: KvResult | Error) => void,
   ) {
     this.#deps = deps;
     this.command = command;
     this.deadline = deadline;
     this.#lane = lane;
+    this.#term = term;
     this.#end = end;
     this.#request = new LeaderRequest(deps, deadline, this);
   }
@@ -185,8 +198,10 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
    * Sends the command. It is called only while no node has a copy, so it cannot be applied twice.
    */
   send(): void {
-    const { store } = this.#deps;
+    const { store, leaders } = this.#deps;
     this.#isAppended = false;
+    if (this.#term !== undefined && this.#term !== leaders.now.term)
+      return this.#finish(new ServiceError("NO_LEADER", "the leader has changed"));
     const isPossible = store.hasRoom(this.command) && isReadable(this.command, store);
     if (!this.#isChecked && !isPossible) return this.#catchUpAndRecheck();
     this.#isChecked = true;

@@ -1,5 +1,5 @@
 /** Renewals beside writes that wait, beside a busy leader, and at a member that is behind. */
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import { prefixEnd } from "../../src/core/kv/mvcc/key.ts";
 import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
@@ -222,17 +222,48 @@ describe("a renewal whose call to the leader is delayed", () => {
   });
 });
 
-test("a leader that has lost its quorum appends no renewal, and says so", async () => {
-  const { leader, holding } = await start();
-  lab.cut(leader.id);
-  const { lastIndex } = leader.core.log;
-  const renewals = [
-    leader.service.renew(LEASE, within(3_000)),
-    leader.service.locks.renew(holding, TTL_MS, within(3_000)),
-  ];
-  for (const error of await Promise.all(renewals.map(failure)))
+describe("a leader that has lost its quorum", () => {
+  test("confirms no renewal, and says which one may have been applied", async () => {
+    const { leader, holding } = await start();
+    lab.cut(leader.id);
+    const lease = failure(leader.service.renew(LEASE, within(3_000)));
+    const lock = failure(leader.service.locks.renew(holding, TTL_MS, within(3_000)));
+    expect(await lease).toMatchObject({ code: "NO_LEADER", outcome: "not_applied" });
+    expect(await lock).toMatchObject({ code: "COMMIT_TIMEOUT", outcome: "unknown" });
+  });
+
+  test("does not call a lock lost that its state lacks", async () => {
+    const { leader, holding } = await start();
+    lab.cut(leader.id);
+    const newer = { ...holding, token: holding.token + 1 };
+    const error = await failure(leader.service.locks.renew(newer, TTL_MS, within(3_000)));
     expect(error).toMatchObject({ code: "NO_LEADER", outcome: "not_applied" });
-  expect(leader.core.log.lastIndex).toBe(lastIndex);
+  });
+});
+
+describe("the renewal of a lock", () => {
+  test("needs no round trip before its put", async () => {
+    const { leader, held, holding } = await start();
+    const { lastIndex } = leader.core.log;
+    const readIndex = vi.spyOn(leader.node, "readIndex");
+    expect(await leader.service.locks.renew(holding, TTL_MS, within())).toEqual(held);
+    expect(readIndex).not.toHaveBeenCalled();
+    expect(leader.core.log.lastIndex).toBe(lastIndex + 1);
+  });
+
+  test("is written only by the successor during a handover", async () => {
+    const { leader, follower, held, holding } = await start();
+    const isTransferring = () => leader.node.status().transferTo !== null;
+    lab.isLost = ({ type }) => type === "timeoutNow";
+    leader.node.transfer(follower.id, () => {}, { timeoutMs: 60_000, isForced: false });
+    await eventually(() => expect(isTransferring()).toBe(true));
+    const renewed = leader.service.locks.renew(holding, TTL_MS, within());
+    await new Promise(setImmediate);
+    lab.calls.length = 0;
+    lab.isLost = () => false;
+    expect(await renewed).toEqual(held);
+    expect(lab.calls.map(({ type }) => type)).not.toContain("forward");
+  });
 });
 
 describe("beside the previous release", () => {

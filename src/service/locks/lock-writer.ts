@@ -5,6 +5,7 @@ import type { Compare } from "../../core/kv/commands/compare.ts";
 import type { Operation } from "../../core/kv/commands/operation.ts";
 import type { SuccessResult, KvResult } from "../../core/kv/commands/result.ts";
 import { prefixRange } from "../../core/kv/mvcc/query.ts";
+import type { Term } from "../../core/raft/types.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Call } from "../../net/request/call.ts";
 import { ServiceError } from "../../net/request/errors.ts";
@@ -36,14 +37,14 @@ export class LockWriter {
     return (this.#deps.clock.now() + this.#timeoutMs) as Millis;
   }
 
-  write(command: PlainCommand | IdempotentCommand): Promise<KvResult> {
-    return this.#deps.writer.propose(command, this.#actor, this.deadline());
+  write(command: PlainCommand | IdempotentCommand, term?: Term): Promise<KvResult> {
+    return this.#deps.writer.propose(command, this.#actor, this.deadline(), term);
   }
 
   /** Runs the operation if the comparison succeeds. Returns its revision, or else null. */
-  async guarded(compare: Compare, operation: Operation): Promise<number | null> {
+  async guarded(compare: Compare, operation: Operation, term?: Term): Promise<number | null> {
     const txn = { type: "txn", compares: [compare], success: [operation], failure: [] } as const;
-    const result = await this.write(txn);
+    const result = await this.write(txn, term);
     return result.ok && result.txn?.succeeded === true ? result.revision : null;
   }
 
@@ -70,6 +71,6 @@ export class LockWriter {
   }
 }
 
-function readRequirement(name: string): AccessRequirement {
+export function readRequirement(name: string): AccessRequirement {
   return { ...prefixRange(lockPrefix(name)), right: "read" };
 }

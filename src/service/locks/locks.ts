@@ -4,12 +4,14 @@
  * when its key expires. The key's create revision is a fencing token, which increases with every
  * holder.
  */
+import type { Actor } from "../auth/permissions.ts";
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import { AGAIN, ENDED, type LockTarget } from "../renewals/local-renewals.ts";
 import type { Renewer } from "../renewals/renewer.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
 import type { KeyValue } from "../../core/kv/mvcc/version.ts";
 import type { KvStore } from "../../core/kv/store.ts";
+import type { Term } from "../../core/raft/types.ts";
 import type { Scheduler } from "../../lib/scheduler.ts";
 import type { RenewalReply } from "../../net/peer/wire/renewal-schemas.ts";
 import type { Call } from "../../net/request/call.ts";
@@ -36,7 +38,7 @@ import {
   tooManyWaiters,
   wasLockHeld,
 } from "./layout.ts";
-import { LockWriter, type LockWriterDeps } from "./lock-writer.ts";
+import { LockWriter, type LockWriterDeps, readRequirement } from "./lock-writer.ts";
 import { type LockQueue, LockQueues, type LockQueuesDeps } from "./queues.ts";
 import { WaiterLeases, type WaiterLeasesDeps } from "./waiter-leases.ts";
 
@@ -144,11 +146,17 @@ export class Locks {
     return { key: renewed.key as Key, token, owner: renewed.owner };
   }
 
+  /** Whether this node's state, which may be stale, allows the renewal. */
+  isRenewable({ name, token }: LockToken, actor: Actor): boolean {
+    if (this.#deps.permissions.refusalOf(actor, readRequirement(name)) !== null) return false;
+    return this.queues.at(lockPrefix(name))?.oldest?.createRevision === token;
+  }
+
   /**
-   * Writes a renewal. This node must have caught up. The put needs an unchanged key, so it cannot
-   * replace the TTL of a later renewal if it is late.
+   * Writes a renewal. A refusal is valid only if this node has caught up. The put needs an
+   * unchanged key, so it cannot replace the TTL of a later renewal if it is late.
    */
-  async renewHere(target: LockTarget, call: Call): Promise<RenewalReply> {
+  async renewHere(target: LockTarget, call: Call, term: Term): Promise<RenewalReply> {
     const { ttlMs, keepsTtl = false } = target;
     const writer = new LockWriter(this.#deps, call);
     const held = this.#find(target, writer);
@@ -156,7 +164,7 @@ export class Locks {
     if (keepsTtl && this.#waiterLeases.of(held)?.ttlMs !== ttlMs) return AGAIN;
     const isUnchanged = keyCompare(held.key, "modRevision", held.modRevision);
     const put = putLockKey(held.key, held.value, { kind: "ttl", ttlMs });
-    const revision = await writer.guarded(isUnchanged, put);
+    const revision = await writer.guarded(isUnchanged, put, term);
     return revision === null ? AGAIN : { type: "lock", ...lockOf(held) };
   }
 
@@ -220,7 +228,7 @@ export class Locks {
     return { holder: { ...lockOf(holder), ...(since !== null && { since }) }, waiting: count - 1 };
   }
 
-  /** This node must have caught up. */
+  /** A result of null is valid only if this node has caught up. */
   #find({ name, token }: LockToken, writer: LockWriter): KeyValue | null {
     writer.authorizeRead(name);
     const { oldest } = this.#queue(name);

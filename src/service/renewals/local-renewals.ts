@@ -2,13 +2,14 @@
 import type { RaftNode } from "../../core/driver/node.ts";
 import { leaseKeyRequirements } from "../../core/kv/auth/authorize.ts";
 import type { KvStore } from "../../core/kv/store.ts";
+import type { Term } from "../../core/raft/types.ts";
 import { uint64Of } from "../../lib/bytes.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import type { Renewal, RenewalReply } from "../../net/peer/wire/renewal-schemas.ts";
 import type { Call } from "../../net/request/call.ts";
 import { asServiceError } from "../../net/request/errors.ts";
-import type { Permissions } from "../auth/permissions.ts";
+import type { Actor, Permissions } from "../auth/permissions.ts";
 import type { LeaderWatch } from "../cluster/leader-watch.ts";
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import type { Traffic } from "../cluster/traffic.ts";
@@ -29,7 +30,8 @@ export interface LocalRenewalsDeps {
   readonly permissions: Pick<Permissions, "authorize">;
   readonly traffic: Pick<Traffic, "onWrite">;
   readonly renewals: Pick<Renewals, "renew">;
-  readonly renewLock: (target: LockTarget, call: Call) => Promise<RenewalReply>;
+  readonly isLockRenewable: (target: LockTarget, actor: Actor) => boolean;
+  readonly renewLock: (target: LockTarget, call: Call, term: Term) => Promise<RenewalReply>;
 }
 
 export const AGAIN: RenewalReply = { type: "again" };
@@ -46,16 +48,26 @@ export class LocalRenewals {
   async renew(renewal: Renewal, deadline: Millis): Promise<RenewalReply> {
     const { leaders, clock } = this.#deps;
     try {
-      const isReady = (await this.#catchUp(deadline)) && clock.now() < deadline;
-      const isInTerm = leaders.now.term === renewal.term;
-      return isReady && isInTerm ? await this.#write(renewal, deadline) : AGAIN;
+      const isReady = this.#isCheckedAtApply(renewal) || (await this.#catchUp(deadline));
+      const isDue = clock.now() < deadline && leaders.now.term === renewal.term;
+      return isReady && isDue ? await this.#write(renewal, deadline) : AGAIN;
     } catch (error) {
       const { code, message, retryable, outcome } = asServiceError(error);
-      // That error would describe this node, and not the one that the client has called.
-      if (code === "MEMBER_REMOVED") return AGAIN;
+      // These errors would describe this node, and not the one that the client has called.
+      if (code === "MEMBER_REMOVED" || code === "NO_LEADER") return AGAIN;
       // A renewal is safe to repeat.
       return { type: "failed", code, message, retryable: retryable || outcome === "unknown" };
     }
+  }
+
+  /**
+   * The put of a lock checks the key and the permissions again when it is applied, so only a
+   * refusal needs a read index. On a full link, each round trip waits behind a large write.
+   */
+  #isCheckedAtApply({ target, author, client }: Renewal): boolean {
+    const { leaders, isLockRenewable } = this.#deps;
+    if (target.type !== "lock" || leaders.leader !== leaders.self) return false;
+    return isLockRenewable(target, { author, client });
   }
 
   /** Resolves to false if this node loses its leadership first. */
@@ -72,12 +84,12 @@ export class LocalRenewals {
     });
   }
 
-  async #write({ author, client, target }: Renewal, deadline: Millis): Promise<RenewalReply> {
+  async #write({ term, author, client, target }: Renewal, deadline: Millis): Promise<RenewalReply> {
     const { store, clock, timeouts, permissions, traffic, renewals, renewLock } = this.#deps;
     const call: Call = { deadline, client, author, idempotencyKey: null, mayForward: true };
     // The put outlasts its request, because a retry would conflict with it while it is in the log.
     const outlasting = Math.max(deadline, clock.now() + timeouts.silenceMs) as Millis;
-    if (target.type === "lock") return renewLock(target, { ...call, deadline: outlasting });
+    if (target.type === "lock") return renewLock(target, { ...call, deadline: outlasting }, term);
     const id = uint64Of(BigInt(target.id));
     // Renewals from many clients share one command, which is not authorized at apply time.
     permissions.authorize(call, "user", ...leaseKeyRequirements(store, id));

@@ -140,11 +140,13 @@ function keepRenewing(cluster: LinkCluster, held: Held, ttlMs: number): Holder {
   const { events } = cluster;
   const holder: Holder = { ...held, confirmedAt: events.now, isLost: false };
   const onRenewed = (isHeld: boolean) => {
+    cluster.trace(`${held.name} is ${isHeld ? "renewed" : "lost"}`);
     holder.isLost ||= !isHeld;
     holder.confirmedAt = events.now;
     events.after(ttlMs / 3, renew);
   };
   const onError = (error: unknown) => {
+    cluster.trace(`${held.name} is not renewed: ${error}`);
     if (!(error instanceof ServiceError)) cluster.errors.push(error);
     else if (error.code === "LOCK_HELD") holder.isLost = true;
     else events.after(RETRY_MS, renew);
