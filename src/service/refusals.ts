@@ -138,7 +138,8 @@ export function conditionFailed(
 ): ServiceError {
   const version = current?.version ?? 0;
   const isAboutTag = code === "PRECONDITION_FAILED";
-  const state = isAboutTag ? `has the ETag "${current?.modRevision}"` : `is at version ${version}`;
+  const tag = `has the ETag "${current?.modRevision}", which is its mod revision`;
+  const state = isAboutTag ? tag : `is at version ${version}`;
   const now = current === null ? "there is no such key" : `the key ${state}`;
   const details = { version, mod_revision: current?.modRevision ?? 0, revision };
   return new ServiceError(code, `the condition does not hold: ${now}`, { details, isReplay });
