@@ -74,11 +74,14 @@ interface Pending {
   readonly term: Term | undefined;
 }
 
-export interface WriteOptions {
+export interface TermLimit {
+  /** If set, a write fails with NO_LEADER instead of starting an attempt in another term. */
+  readonly term?: Term | undefined;
+}
+
+interface WriteOptions extends TermLimit {
   /** An urgent command is a renewal, which passes other writes. */
   readonly isUrgent?: boolean;
-  /** If set, the write fails with NO_LEADER instead of starting an attempt in another term. */
-  readonly term?: Term | undefined;
 }
 
 export class Writer {
@@ -94,9 +97,8 @@ export class Writer {
    */
   async propose(
     command: PlainCommand | IdempotentCommand,
-    actor: Actor,
+    actor: Actor & TermLimit,
     deadline: Millis,
-    term?: Term,
   ): Promise<KvResult> {
     const { permissions } = this.#deps;
     permissions.authorize(actor, "user");
@@ -105,7 +107,7 @@ export class Writer {
     const whole = author === null ? command : ({ type: "as", author, command } as const);
     const problem = validateCommand(whole, this.#deps.valueBytesMax);
     if (problem !== null) throw new ServiceError(problem.code, problem.message);
-    const options = { isUrgent: isRenewal(command), term };
+    const options = { isUrgent: isRenewal(command), term: actor.term };
     const applied = this.write(encodeValidatedCommand(whole), deadline, options);
     const plain = command.type === "once" ? command.command : command;
     this.#deps.traffic.onWrite(actor, plain);

@@ -5,13 +5,12 @@ import type { Compare } from "../../core/kv/commands/compare.ts";
 import type { Operation } from "../../core/kv/commands/operation.ts";
 import type { SuccessResult, KvResult } from "../../core/kv/commands/result.ts";
 import { prefixRange } from "../../core/kv/mvcc/query.ts";
-import type { Term } from "../../core/raft/types.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Call } from "../../net/request/call.ts";
 import { ServiceError } from "../../net/request/errors.ts";
 import type { Actor, Permissions } from "../auth/permissions.ts";
 import { refusalError } from "../refusals.ts";
-import type { Writer } from "../writes.ts";
+import type { TermLimit, Writer } from "../writes.ts";
 import { lockPrefix } from "./layout.ts";
 
 export interface LockWriterDeps {
@@ -22,13 +21,13 @@ export interface LockWriterDeps {
 
 export class LockWriter {
   readonly #deps: LockWriterDeps;
-  #actor: Actor;
+  #actor: Actor & TermLimit;
   /** The timeout applies to each step separately, because waiting for the lock does not count. */
   readonly #timeoutMs: number;
 
-  constructor(deps: LockWriterDeps, { author, client, deadline }: Call) {
+  constructor(deps: LockWriterDeps, { author, client, deadline, term }: Call & TermLimit) {
     this.#deps = deps;
-    this.#actor = { author, client };
+    this.#actor = { author, client, term };
     this.#timeoutMs = deadline - deps.clock.now();
   }
 
@@ -37,14 +36,14 @@ export class LockWriter {
     return (this.#deps.clock.now() + this.#timeoutMs) as Millis;
   }
 
-  write(command: PlainCommand | IdempotentCommand, term?: Term): Promise<KvResult> {
-    return this.#deps.writer.propose(command, this.#actor, this.deadline(), term);
+  write(command: PlainCommand | IdempotentCommand): Promise<KvResult> {
+    return this.#deps.writer.propose(command, this.#actor, this.deadline());
   }
 
   /** Runs the operation if the comparison succeeds. Returns its revision, or else null. */
-  async guarded(compare: Compare, operation: Operation, term?: Term): Promise<number | null> {
+  async guarded(compare: Compare, operation: Operation): Promise<number | null> {
     const txn = { type: "txn", compares: [compare], success: [operation], failure: [] } as const;
-    const result = await this.write(txn, term);
+    const result = await this.write(txn);
     return result.ok && result.txn?.succeeded === true ? result.revision : null;
   }
 

@@ -8,10 +8,10 @@ import type { Actor } from "../auth/permissions.ts";
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import { AGAIN, ENDED, type LockTarget } from "../renewals/local-renewals.ts";
 import type { Renewer } from "../renewals/renewer.ts";
+import type { TermLimit } from "../writes.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
 import type { KeyValue } from "../../core/kv/mvcc/version.ts";
 import type { KvStore } from "../../core/kv/store.ts";
-import type { Term } from "../../core/raft/types.ts";
 import type { Scheduler } from "../../lib/scheduler.ts";
 import type { RenewalReply } from "../../net/peer/wire/renewal-schemas.ts";
 import type { Call } from "../../net/request/call.ts";
@@ -156,7 +156,7 @@ export class Locks {
    * Writes a renewal. A refusal is valid only if this node has caught up. The put needs an
    * unchanged key, so it cannot replace the TTL of a later renewal if it is late.
    */
-  async renewHere(target: LockTarget, call: Call, term: Term): Promise<RenewalReply> {
+  async renewHere(target: LockTarget, call: Call & TermLimit): Promise<RenewalReply> {
     const { ttlMs, keepsTtl = false } = target;
     const writer = new LockWriter(this.#deps, call);
     const held = this.#find(target, writer);
@@ -164,7 +164,7 @@ export class Locks {
     if (keepsTtl && this.#waiterLeases.of(held)?.ttlMs !== ttlMs) return AGAIN;
     const isUnchanged = keyCompare(held.key, "modRevision", held.modRevision);
     const put = putLockKey(held.key, held.value, { kind: "ttl", ttlMs });
-    const revision = await writer.guarded(isUnchanged, put, term);
+    const revision = await writer.guarded(isUnchanged, put);
     return revision === null ? AGAIN : { type: "lock", ...lockOf(held) };
   }
 

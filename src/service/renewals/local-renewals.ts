@@ -2,7 +2,6 @@
 import type { RaftNode } from "../../core/driver/node.ts";
 import { leaseKeyRequirements } from "../../core/kv/auth/authorize.ts";
 import type { KvStore } from "../../core/kv/store.ts";
-import type { Term } from "../../core/raft/types.ts";
 import { uint64Of } from "../../lib/bytes.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
@@ -14,6 +13,7 @@ import type { LeaderWatch } from "../cluster/leader-watch.ts";
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import type { Traffic } from "../cluster/traffic.ts";
 import type { Renewals } from "../leases.ts";
+import type { TermLimit } from "../writes.ts";
 
 export type LockTarget = Extract<Renewal["target"], { readonly type: "lock" }> & {
   /** Whether the renewal is refused unless the lock already has this TTL. */
@@ -31,7 +31,7 @@ export interface LocalRenewalsDeps {
   readonly traffic: Pick<Traffic, "onWrite">;
   readonly renewals: Pick<Renewals, "renew">;
   readonly isLockRenewable: (target: LockTarget, actor: Actor) => boolean;
-  readonly renewLock: (target: LockTarget, call: Call, term: Term) => Promise<RenewalReply>;
+  readonly renewLock: (target: LockTarget, call: Call & TermLimit) => Promise<RenewalReply>;
 }
 
 export const AGAIN: RenewalReply = { type: "again" };
@@ -89,7 +89,7 @@ export class LocalRenewals {
     const call: Call = { deadline, client, author, idempotencyKey: null, mayForward: true };
     // The put outlasts its request, because a retry would conflict with it while it is in the log.
     const outlasting = Math.max(deadline, clock.now() + timeouts.silenceMs) as Millis;
-    if (target.type === "lock") return renewLock(target, { ...call, deadline: outlasting }, term);
+    if (target.type === "lock") return renewLock(target, { ...call, term, deadline: outlasting });
     const id = uint64Of(BigInt(target.id));
     // Renewals from many clients share one command, which is not authorized at apply time.
     permissions.authorize(call, "user", ...leaseKeyRequirements(store, id));

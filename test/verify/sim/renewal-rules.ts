@@ -146,7 +146,7 @@ function keepRenewing(cluster: LinkCluster, held: Held, ttlMs: number): Holder {
     events.after(ttlMs / 3, renew);
   };
   const onError = (error: unknown) => {
-    cluster.trace(`${held.name} is not renewed: ${error}`);
+    cluster.trace(`${held.name} is not renewed: ${String(error)}`);
     if (!(error instanceof ServiceError)) cluster.errors.push(error);
     else if (error.code === "LOCK_HELD") holder.isLost = true;
     else events.after(RETRY_MS, renew);
