@@ -234,7 +234,7 @@ export class KvService {
       ...deps,
       renewals: new Renewals(deps),
       isLockRenewable: (target, actor) => this.locks.isRenewable(target, actor),
-      renewLock: (target, call) => this.locks.renewHere(target, call),
+      renewLock: (renewal, call) => this.locks.renewHere(renewal, call),
     });
   }
 

@@ -1,10 +1,11 @@
 /** Renewals beside writes that wait, beside a busy leader, and at a member that is behind. */
-import { afterEach, describe, expect, test, vi } from "vitest";
+import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { prefixEnd } from "../../src/core/kv/mvcc/key.ts";
 import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
 import { ServiceError } from "../../src/net/request/errors.ts";
 import { Renewals } from "../../src/service/leases.ts";
+import { AGAIN, LocalRenewals } from "../../src/service/renewals/local-renewals.ts";
 import { eventually } from "../support/until.ts";
 import { failure, keyFor, Lab, type LabNode, type LabOptions, putOf, within } from "./lab.ts";
 
@@ -171,11 +172,11 @@ test.each([
 });
 
 describe("a renewal whose call to the leader is delayed", () => {
-  /** Holds back the next call for a renewal, until the test releases it. */
-  function delayNextCall() {
+  /** Holds back a call for a renewal after `skipped` others, until the test releases it. */
+  function delayNextCall(skipped = 0) {
     const [arrived, gate] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     lab.onCall = ({ type }) => {
-      if (type !== "renew") return Promise.resolve();
+      if (type !== "renew" || skipped-- > 0) return Promise.resolve();
       lab.onCall = () => Promise.resolve();
       arrived.resolve();
       return gate.promise;
@@ -199,6 +200,21 @@ describe("a renewal whose call to the leader is delayed", () => {
     expect(ttlOf(leader, held)).toBe(2 * TTL_MS);
   });
 
+  test.each([
+    { late: TTL_MS / 2, later: TTL_MS, skipped: 0 },
+    { late: TTL_MS / 2, later: TTL_MS, skipped: 1 },
+    { late: TTL_MS, later: TTL_MS / 2, skipped: 0 },
+    { late: 2 * TTL_MS, later: TTL_MS / 2, skipped: 1 },
+  ])("does not replace a later TTL in the same term (%o)", async ({ late, later, skipped }) => {
+    const { leader, follower, held, holding } = await start();
+    const delayed = delayNextCall(skipped);
+    await follower.service.locks.renew(holding, late, within(300)).catch(() => {});
+    await leader.service.locks.renew(holding, later, within());
+    delayed.release();
+    for (const value of ["1", "2"]) await follower.service.write(putOf("later", value), within());
+    expect(ttlOf(leader, held)).toBe(later);
+  });
+
   test("has an unknown outcome at its deadline", async () => {
     const { follower } = await start();
     delayNextCall();
@@ -206,8 +222,8 @@ describe("a renewal whose call to the leader is delayed", () => {
     expect(error).toMatchObject({ code: "COMMIT_TIMEOUT", outcome: "unknown", retryable: true });
   });
 
-  test("is repeated in the same term after a lost connection only for a lease", async () => {
-    const { leader, follower, holding } = await start();
+  test("is repeated in the same term after a lost connection", async () => {
+    const { leader, follower, held, holding } = await start();
     const loseConnection = async (renewal) => {
       const delayed = delayNextCall();
       const renewed = renewal();
@@ -218,7 +234,7 @@ describe("a renewal whose call to the leader is delayed", () => {
     const lease = loseConnection(() => follower.service.renew(LEASE, within()));
     expect(await lease).toMatchObject({ id: LEASE });
     const lock = loseConnection(() => follower.service.locks.renew(holding, TTL_MS, within()));
-    expect(await failure(lock)).toMatchObject({ outcome: "unknown", retryable: true });
+    expect(await lock).toEqual(held);
   });
 });
 
@@ -251,6 +267,26 @@ describe("the renewal of a lock", () => {
     expect(leader.core.log.lastIndex).toBe(lastIndex + 1);
   });
 
+  test("from each of many addresses needs one entry", async () => {
+    const { leader, holding } = await start();
+    const { lastIndex } = leader.core.log;
+    const renewFrom = (client) =>
+      leader.service.locks.renew(holding, TTL_MS, { ...within(), client });
+    await Promise.all(["a", "b", "c", "d", "e"].map(renewFrom));
+    expect(leader.core.log.lastIndex).toBe(lastIndex + 5);
+  });
+
+  test.each([TTL_MS, TTL_MS / 2])("for %d ms succeeds beside a busy renewer", async (ttlMs) => {
+    const { leader, follower, held, holding } = await start();
+    let isDone = false;
+    const busy = (async () => {
+      while (!isDone) await leader.service.locks.renew(holding, TTL_MS, within());
+    })();
+    const renewed = follower.service.locks.renew(holding, ttlMs, { ...within(), client: "b" });
+    expect(await renewed.finally(() => (isDone = true))).toEqual(held);
+    await busy;
+  });
+
   test("is written only by the successor during a handover", async () => {
     const { leader, follower, held, holding } = await start();
     const isTransferring = () => leader.node.status().transferTo !== null;
@@ -281,6 +317,14 @@ describe("beside the previous release", () => {
       { author: null, client: "", target },
     ]);
     expect([replies, ttlOf(leader, held)]).toEqual([[null], TTL_MS]);
+  });
+
+  test("a follower does not call a renewal unapplied after a relay without a result", async () => {
+    const { follower } = await start({ isMixed: true });
+    const renew = vi.spyOn(LocalRenewals.prototype, "renew").mockResolvedValue(AGAIN);
+    onTestFinished(() => renew.mockRestore());
+    const error = await failure(follower.service.renew(LEASE, within(300)));
+    expect(error).toMatchObject({ outcome: "unknown", retryable: true });
   });
 
   test("a follower changes a TTL, and finds an ended lease, by itself", async () => {

@@ -6,7 +6,7 @@
  */
 import type { Actor } from "../auth/permissions.ts";
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
-import { AGAIN, ENDED, type LockTarget } from "../renewals/local-renewals.ts";
+import { AGAIN, ENDED, type LockRenewal } from "../renewals/local-renewals.ts";
 import type { Renewer } from "../renewals/renewer.ts";
 import type { TermLimit } from "../writes.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
@@ -154,15 +154,18 @@ export class Locks {
 
   /**
    * Writes a renewal. A refusal is valid only if this node has caught up. The put needs an
-   * unchanged key, so it cannot replace the TTL of a later renewal if it is late.
+   * unchanged key, so it cannot replace the TTL of a renewal that is ahead of it in the log.
    */
-  async renewHere(target: LockTarget, call: Call & TermLimit): Promise<RenewalReply> {
-    const { ttlMs, keepsTtl = false } = target;
+  async renewHere(renewal: LockRenewal, call: Call & TermLimit): Promise<RenewalReply> {
+    const { ttlMs, changesTtlAt } = renewal;
     const writer = new LockWriter(this.#deps, call);
-    const held = this.#find(target, writer);
+    const held = this.#find(renewal, writer);
     if (held === null) return ENDED;
-    if (keepsTtl && this.#waiterLeases.of(held)?.ttlMs !== ttlMs) return AGAIN;
-    const isUnchanged = keyCompare(held.key, "modRevision", held.modRevision);
+    const { modRevision } = held;
+    const mayChangeTtl = changesTtlAt === modRevision || changesTtlAt === "any";
+    if (!mayChangeTtl && this.#waiterLeases.of(held)?.ttlMs !== ttlMs)
+      return { type: "otherTtl", modRevision };
+    const isUnchanged = keyCompare(held.key, "modRevision", modRevision);
     const put = putLockKey(held.key, held.value, { kind: "ttl", ttlMs });
     const revision = await writer.guarded(isUnchanged, put);
     return revision === null ? AGAIN : { type: "lock", ...lockOf(held) };

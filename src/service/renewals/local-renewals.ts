@@ -5,6 +5,7 @@ import type { KvStore } from "../../core/kv/store.ts";
 import { uint64Of } from "../../lib/bytes.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
+import { TransientMap } from "../../lib/transient-map.ts";
 import type { Renewal, RenewalReply } from "../../net/peer/wire/renewal-schemas.ts";
 import type { Call } from "../../net/request/call.ts";
 import { asServiceError } from "../../net/request/errors.ts";
@@ -15,10 +16,8 @@ import type { Traffic } from "../cluster/traffic.ts";
 import type { Renewals } from "../leases.ts";
 import type { TermLimit } from "../writes.ts";
 
-export type LockTarget = Extract<Renewal["target"], { readonly type: "lock" }> & {
-  /** Whether the renewal is refused unless the lock already has this TTL. */
-  readonly keepsTtl?: boolean;
-};
+type LockTarget = Extract<Renewal["target"], { readonly type: "lock" }>;
+export type LockRenewal = LockTarget & Pick<Renewal, "changesTtlAt">;
 
 export interface LocalRenewalsDeps {
   readonly node: Pick<RaftNode<unknown>, "readIndex" | "whenReached">;
@@ -31,7 +30,7 @@ export interface LocalRenewalsDeps {
   readonly traffic: Pick<Traffic, "onWrite">;
   readonly renewals: Pick<Renewals, "renew">;
   readonly isLockRenewable: (target: LockTarget, actor: Actor) => boolean;
-  readonly renewLock: (target: LockTarget, call: Call & TermLimit) => Promise<RenewalReply>;
+  readonly renewLock: (renewal: LockRenewal, call: Call & TermLimit) => Promise<RenewalReply>;
 }
 
 export const AGAIN: RenewalReply = { type: "again" };
@@ -39,6 +38,8 @@ export const ENDED: RenewalReply = { type: "ended" };
 
 export class LocalRenewals {
   readonly #deps: LocalRenewalsDeps;
+  /** The last renewal of each lock that is being written. */
+  readonly #writing = new TransientMap<string, Promise<RenewalReply>>();
 
   constructor(deps: LocalRenewalsDeps) {
     this.#deps = deps;
@@ -46,11 +47,9 @@ export class LocalRenewals {
 
   /** Renews only in the term of the request, because its sender repeats it in the next term. */
   async renew(renewal: Renewal, deadline: Millis): Promise<RenewalReply> {
-    const { leaders, clock } = this.#deps;
     try {
       const isReady = this.#isCheckedAtApply(renewal) || (await this.#catchUp(deadline));
-      const isDue = clock.now() < deadline && leaders.now.term === renewal.term;
-      return isReady && isDue ? await this.#write(renewal, deadline) : AGAIN;
+      return isReady ? await this.#writeInOrder(renewal, deadline) : AGAIN;
     } catch (error) {
       const { code, message, retryable, outcome } = asServiceError(error);
       // These errors would describe this node, and not the one that the client has called.
@@ -61,8 +60,8 @@ export class LocalRenewals {
   }
 
   /**
-   * The put of a lock checks the key and the permissions again when it is applied, so only a
-   * refusal needs a read index. On a full link, each round trip waits behind a large write.
+   * The put of a lock checks its key, and the permission for that key, when it is applied. So it
+   * needs no read index, which would wait behind a large write on a full link.
    */
   #isCheckedAtApply({ target, author, client }: Renewal): boolean {
     const { leaders, isLockRenewable } = this.#deps;
@@ -84,12 +83,28 @@ export class LocalRenewals {
     });
   }
 
-  async #write({ term, author, client, target }: Renewal, deadline: Millis): Promise<RenewalReply> {
+  /** A put needs an unchanged key, so concurrent puts of one lock would fail. */
+  #writeInOrder(renewal: Renewal, deadline: Millis): Promise<RenewalReply> {
+    const { term, target } = renewal;
+    const write = (): Promise<RenewalReply> => this.#write(renewal, deadline);
+    if (target.type === "lease") return write();
+    const lock = `${term} ${target.name}`;
+    const written = this.#writing.get(lock)?.then(write, write) ?? write();
+    this.#writing.set(lock, written);
+    return written.finally(() => {
+      if (this.#writing.get(lock) === written) this.#writing.delete(lock);
+    });
+  }
+
+  async #write(renewal: Renewal, deadline: Millis): Promise<RenewalReply> {
+    const { term, author, client, target, changesTtlAt } = renewal;
     const { store, clock, timeouts, permissions, traffic, renewals, renewLock } = this.#deps;
+    if (clock.now() >= deadline || this.#deps.leaders.now.term !== term) return AGAIN;
     const call: Call = { deadline, client, author, idempotencyKey: null, mayForward: true };
     // The put outlasts its request, because a retry would conflict with it while it is in the log.
     const outlasting = Math.max(deadline, clock.now() + timeouts.silenceMs) as Millis;
-    if (target.type === "lock") return renewLock(target, { ...call, term, deadline: outlasting });
+    if (target.type === "lock")
+      return renewLock({ ...target, changesTtlAt }, { ...call, term, deadline: outlasting });
     const id = uint64Of(BigInt(target.id));
     // Renewals from many clients share one command, which is not authorized at apply time.
     permissions.authorize(call, "user", ...leaseKeyRequirements(store, id));

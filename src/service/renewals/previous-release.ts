@@ -18,8 +18,7 @@ export async function acceptRelayedRenewal(
   { author, client, target }: RelayedRenewal,
   { term, deadline }: { readonly term: Term; readonly deadline: Millis },
 ): Promise<Renewed | null> {
-  const restart = { ...target, keepsTtl: true };
-  const renewal = { term, author, client, idempotencyKey: null, target: restart };
+  const renewal = { term, author, client, idempotencyKey: null, target, changesTtlAt: null };
   const reply = await local.renew(renewal, deadline);
   return reply.type === "lease" || reply.type === "lock" ? reply : null;
 }

@@ -59,8 +59,16 @@ export class RemoteRenewals {
     const reply = await new Promise<RemoteReply | null>((resolve) => {
       this.#calls.submit({ renewal, deadline }, resolve);
     });
-    // A leader of the previous release reports only success, and changes no TTL.
-    return reply ?? this.#local.renew(renewal, deadline);
+    return reply ?? this.#renewAfterRelay(renewal, deadline);
+  }
+
+  /** A leader of the previous release reports only success, and changes no TTL. */
+  async #renewAfterRelay(renewal: Renewal, deadline: Millis): Promise<RemoteReply> {
+    const { leader, self } = this.#deps.leaders;
+    const reply = await this.#local.renew(renewal, deadline);
+    const isUndecided = reply.type === "again" || (reply.type === "failed" && reply.retryable);
+    if (!isUndecided) return reply;
+    return new PeerCallError(leader ?? self, "the renewal may have been applied", { sent: true });
   }
 
   #call(leader: NodeId, batch: readonly Pending[]): Promise<readonly (RenewalReply | null)[]> {

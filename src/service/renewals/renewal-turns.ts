@@ -54,11 +54,11 @@ export class RenewalTurns {
 }
 
 /** Renewals of different users cannot share a result, because their permissions may differ. */
-function subjectOf({ term, target, author, client }: Renewal): string {
+function subjectOf({ term, target, changesTtlAt, author, client }: Renewal): string {
   const isUser = author !== null && author !== "node";
   const user = isUser ? [author.user, author.authRevision, author.token] : author;
   const held = target.type === "lease" ? target.id : [target.name, target.token, target.ttlMs];
-  return JSON.stringify([term, held, user, client]);
+  return JSON.stringify([term, held, changesTtlAt, user, client]);
 }
 
 function isRetryOf({ idempotencyKey }: Renewal, first: Renewal): boolean {

@@ -4,7 +4,7 @@
  */
 import type { Lease } from "../../core/kv/leases.ts";
 import type { LeaseId } from "../../core/kv/mvcc/version.ts";
-import type { NodeId, Term } from "../../core/raft/types.ts";
+import type { NodeId } from "../../core/raft/types.ts";
 import type { Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import { PeerCallError } from "../../net/peer/sending/peer-link.ts";
@@ -29,7 +29,7 @@ import { RenewalTurns } from "./renewal-turns.ts";
 export interface RenewerDeps extends LocalRenewalsDeps, RemoteRenewalsDeps {
   readonly permissions: Pick<Permissions, "authorize" | "currentUserOf">;
   readonly readBarrier: Pick<ReadBarrier, "checkForwarding" | "waitForReadIndex">;
-  readonly timeouts: Pick<Timeouts, "catchUpMs" | "peerMs" | "requestMs" | "silenceMs">;
+  readonly timeouts: Pick<Timeouts, "requestMs" | "silenceMs">;
 }
 
 type RenewedOf<Target extends RenewalTarget> = Extract<Renewed, Pick<Target, "type">>;
@@ -87,20 +87,20 @@ export class Renewer {
 
   /** Asks each new leader, until one has a result. */
   #askLeader(target: RenewalTarget, call: Call): Promise<RenewalReply> {
-    const { leaders, permissions, timeouts } = this.#deps;
+    const { leaders, permissions } = this.#deps;
     return new Promise((resolve, reject) => {
       let attempts = 0;
       /** The attempts that a leader may have applied, or may still apply. */
       let unconfirmed = 0;
-      let unansweredTerm: Term | null = null;
-      const onReply = (reply: RemoteReply, term: Term): void => {
-        if (reply instanceof PeerCallError) {
-          if (!reply.sent || target.type === "lease") return request.retry();
-          // A late copy could undo the TTL of the client's next renewal. A new term excludes that.
-          unansweredTerm = term;
-          return request.retry(timeouts.catchUpMs + timeouts.peerMs);
+      let changesTtlAt: Renewal["changesTtlAt"] = null;
+      const onReply = (reply: RemoteReply): void => {
+        if (reply instanceof PeerCallError || reply.type === "again") return request.retry();
+        if (reply.type === "otherTtl") {
+          // A late copy must not replace the TTL of the client's next renewal, so a change names
+          // the revision that it replaces. It insists only if another renewer keeps interfering.
+          changesTtlAt = changesTtlAt === null ? reply.modRevision : "any";
+          return request.attempt();
         }
-        if (reply.type === "again") return request.retry();
         if (reply.type === "failed" && reply.retryable && unconfirmed > 0) return fail();
         request.end();
         resolve(reply);
@@ -111,15 +111,14 @@ export class Renewer {
       };
       const send = async (): Promise<void> => {
         const { term } = leaders.now;
-        if (term === unansweredTerm) return fail();
         const attempt = ++attempts;
         const author = call.author === "node" ? "node" : permissions.currentUserOf(call);
         unconfirmed += 1;
         const { client, idempotencyKey } = call;
-        const renewal: Renewal = { term, author, client, idempotencyKey, target };
+        const renewal: Renewal = { term, author, client, idempotencyKey, target, changesTtlAt };
         const reply = await this.#turns.submit(renewal, call.deadline);
         if (isNotApplied(reply)) unconfirmed -= 1;
-        if (attempt === attempts && !request.isEnded) onReply(reply, term);
+        if (attempt === attempts && !request.isEnded) onReply(reply);
       };
       const request = new LeaderRequest(this.#deps, call.deadline, {
         send: () => void send().catch(reject),
@@ -144,7 +143,7 @@ export class Renewer {
 function isNotApplied(reply: RemoteReply): boolean {
   if (reply instanceof PeerCallError) return !reply.sent;
   if (reply.type === "failed") return ERROR_DEFINITIONS[reply.code].outcome === "not_applied";
-  return reply.type === "again" || reply.type === "ended";
+  return reply.type !== "lease" && reply.type !== "lock";
 }
 
 function notConfirmed(): ServiceError {

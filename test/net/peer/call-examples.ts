@@ -33,7 +33,13 @@ const withProfiles = [
 const alone = configurationOf({ voters: [n1] });
 const configuration = { ...alone, members: [{ ...alone.members[0], profile }] };
 
-const renewal = { term: 7, timeoutMs: 5_000, client: "127.0.0.1", idempotencyKey: null };
+const renewal = {
+  term: 7,
+  timeoutMs: 5_000,
+  client: "127.0.0.1",
+  idempotencyKey: null,
+  changesTtlAt: null,
+};
 
 /** The first reply of each call is valid for its first request. */
 export const CALL_EXAMPLES = {
@@ -149,9 +155,10 @@ export const CALL_EXAMPLES = {
           ...renewal,
           author: { user: "ann", authRevision: 3 },
           idempotencyKey: "k1",
+          changesTtlAt: large,
           target: { type: "lock", name: "é/1", token: large, ttlMs: 15_000 },
         },
-        { ...renewal, author: null, target: { type: "lease", id: "8" } },
+        { ...renewal, author: null, changesTtlAt: "any", target: { type: "lease", id: "8" } },
       ],
     ],
     reply: [
@@ -160,7 +167,7 @@ export const CALL_EXAMPLES = {
         { type: "lock", key: "locks/a/\xff", owner: "é" },
         { type: "failed", code: "PERMISSION_DENIED", message: "é may not", retryable: false },
       ],
-      [{ type: "ended" }, { type: "again" }],
+      [{ type: "ended" }, { type: "again" }, { type: "otherTtl", modRevision: large }],
     ],
   },
   relayRenewals: {

@@ -41,8 +41,10 @@ const successes = {
 };
 
 const idempotencyKey = nullable(text);
+/** The mod revision at which the TTL of a lock may be changed. Null: the TTL must stay the same. */
+const changesTtlAt = tuple(either(nullable(uint), oneOf(["any"]), (value) => value === "any"));
 const request = tuple(
-  fields({ term, timeoutMs: uint, author, client: text, idempotencyKey, target }),
+  fields({ term, timeoutMs: uint, author, client: text, idempotencyKey, target, changesTtlAt }),
 );
 const reply = tuple(
   variants({
@@ -51,6 +53,8 @@ const reply = tuple(
     ended: fields({}),
     /** The renewal was not applied, and should be sent again. */
     again: fields({}),
+    /** The renewal was not applied, because the lock has another TTL at this mod revision. */
+    otherTtl: fields({ modRevision: uint }),
     failed: fields({ code: errorCode, message: text, retryable: bool }),
   }),
 );
