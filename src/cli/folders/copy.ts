@@ -74,7 +74,8 @@ async function compare(job: Copy): Promise<Comparison> {
   const ordinary = [...sources.values()].filter((state) => skipReasonOf(state) === null).length;
   // A source that has only skipped keys must not empty the target.
   if (sources.size === 0 || (flags.delete && ordinary === 0)) {
-    throw new CommandError(`${given.source} has no keys to copy: nothing was changed`, EXIT.failed);
+    const keys = sources.size === 0 ? "no keys to copy" : "only locks and keys with a lease";
+    throw new CommandError(`${given.source} has ${keys}: nothing was changed`, EXIT.failed);
   }
   const targets = await readKeys(job, given.prefix, (name) => flags.delete || sources.has(name));
   const isSpared = (name: string): boolean =>
