@@ -227,6 +227,17 @@ test("undo --from restores a prefix from a backup, skipping keys of ended leases
   expect((await client.get("f/alive"))?.lease).toBe(alive);
 });
 
+test("undo exits with 6 if a key keeps a newer value, because its lease has ended", async () => {
+  const lease = await client.leases.grant(600_000);
+  const { revision: good } = await client.put("kept/a", "old", { lease: lease.id });
+  await client.put("kept/a", "new");
+  await lease.revoke();
+  const result = await undo("kept/", "--to", good, "--yes");
+  expect(result.code).toBe(6);
+  expect(linesOf(result)).toMatchObject([{ key: "kept/a", reason: "lease_ended" }, { skipped: 1 }]);
+  expect(await contents("kept/")).toEqual(["kept/a=new"]);
+});
+
 test("undo requires read and write permission on the prefix", async () => {
   const own = await CliFixture.start();
   onTestFinished(() => own.end());

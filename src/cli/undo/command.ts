@@ -35,7 +35,7 @@ Examples:
   quorate undo app/ --from s3://backups/quorate --to 2026-05-04T14:05:00Z
 
 Exit codes: 0 success; 2 usage error; 3 failed, nothing changed; 4 outcome unknown; 6 some keys
-changed meanwhile, cannot be written or may belong to locks, or it stopped halfway.`;
+changed meanwhile, cannot be restored or may belong to locks, or it stopped halfway.`;
 
 export function addUndoCommand(program: Command): void {
   const command = program

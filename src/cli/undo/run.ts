@@ -152,7 +152,9 @@ async function write(job: Undo, readSteps: () => Steps, signal: AbortSignal): Pr
   try {
     for await (const { step, result } of applySteps(send, readSteps, { isAtomic: job.isAtomic })) {
       count(counts, step, result);
-      isPartial ||= result !== "done" && result !== "lock" && result !== "lease_ended";
+      // A key that would have expired by now, and is gone, needs no undo.
+      const hasExpired = result === "lease_ended" && step.modRevision === 0;
+      isPartial ||= result !== "done" && result !== "lock" && !hasExpired;
       if (result === "done") progress.show(pluralize(writesOf(counts), "key"));
       else {
         progress.end();
