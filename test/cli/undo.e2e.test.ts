@@ -232,7 +232,7 @@ test("undo exits with 6 if a key keeps a newer value, because its lease has ende
   const { revision: good } = await client.put("kept/a", "old", { lease: lease.id });
   await client.put("kept/a", "new");
   await lease.revoke();
-  const result = await undo("kept/", "--to", good, "--yes");
+  const result = await undo("kept/", "--to", String(good), "--yes");
   expect(result.code).toBe(6);
   expect(linesOf(result)).toMatchObject([{ key: "kept/a", reason: "lease_ended" }, { skipped: 1 }]);
   expect(await contents("kept/")).toEqual(["kept/a=new"]);
