@@ -1,4 +1,5 @@
 /** Renewals beside writes that wait, beside a busy leader, and at a member that is behind. */
+import { setTimeout } from "node:timers/promises";
 import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { prefixEnd } from "../../src/core/kv/mvcc/key.ts";
 import { nodeClock } from "../../src/lib/clock.nodejs.ts";
@@ -12,6 +13,7 @@ import { failure, keyFor, Lab, type LabNode, type LabOptions, putOf, within } fr
 const LEASE = 7;
 const TTL_MS = 600_000;
 const LOCK = { name: "é/job", owner: "ö", ttlMs: TTL_MS, waitMs: 0 };
+const OVERLOAD = { type: "failed", code: "OVERLOADED", message: "busy", retryable: true };
 let lab: Lab | undefined;
 
 afterEach(async () => {
@@ -319,12 +321,26 @@ describe("beside the previous release", () => {
     expect([replies, ttlOf(leader, held)]).toEqual([[null], TTL_MS]);
   });
 
-  test("a follower does not call a renewal unapplied after a relay without a result", async () => {
-    const { follower } = await start({ isMixed: true });
+  // That leader would renew only the lock's lease, which does not exclude a late change of the TTL.
+  test("a follower that keeps up puts the key of a lock by itself", async () => {
+    const { follower, held, holding } = await start({ isMixed: true });
+    const relay = vi.spyOn((await lab.leader()).service.renewer, "acceptRelayed");
+    expect(await follower.service.locks.renew(holding, TTL_MS, within())).toEqual(held);
+    expect(relay).not.toHaveBeenCalled();
+  });
+
+  test.each([
+    { reply: OVERLOAD, afterMs: 0, outcome: "not_applied" },
+    { reply: OVERLOAD, afterMs: 1_000, outcome: "unknown" },
+    { reply: AGAIN, afterMs: 1_000, outcome: "unknown" },
+  ])("a follower's own $reply.type after $afterMs ms is $outcome", async (row) => {
+    const { leader, follower } = await start({ isMixed: true });
+    vi.spyOn(leader.service.renewer, "acceptRelayed").mockResolvedValue([null]);
     const renew = vi.spyOn(LocalRenewals.prototype, "renew").mockResolvedValue(AGAIN);
     onTestFinished(() => renew.mockRestore());
-    const error = await failure(follower.service.renew(LEASE, within(300)));
-    expect(error).toMatchObject({ outcome: "unknown", retryable: true });
+    renew.mockImplementationOnce(() => setTimeout(row.afterMs, row.reply));
+    const error = await failure(follower.service.renew(LEASE, within(2_000)));
+    expect(error).toMatchObject({ outcome: row.outcome, retryable: true });
   });
 
   test("a follower changes a TTL, and finds an ended lease, by itself", async () => {

@@ -7,11 +7,11 @@ import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
 import type { Renewal, RenewalReply } from "../../net/peer/wire/renewal-schemas.ts";
 import { LeaderCalls, type LeaderCallsDeps } from "../cluster/leader-calls.ts";
 import { AGAIN, type LocalRenewals } from "./local-renewals.ts";
-import { toRelayedRenewal } from "./previous-release.ts";
+import { relayIfSlow, toRelayedRenewal, withoutResult } from "./previous-release.ts";
 
 export interface RemoteRenewalsDeps extends Omit<LeaderCallsDeps, "calls"> {
   readonly calls: Pick<PeerCalls, "renew" | "relayRenewals">;
-  readonly timeouts: Pick<Timeouts, "requestMs" | "silenceMs">;
+  readonly timeouts: Pick<Timeouts, "peerMs" | "requestMs" | "silenceMs">;
   readonly isCurrentRelease: (id: NodeId) => boolean;
 }
 
@@ -32,12 +32,12 @@ const CALLS_MAX = 256;
 export class RemoteRenewals {
   readonly #deps: RemoteRenewalsDeps;
   readonly #local: LocalRenewals;
-  readonly #calls: LeaderCalls<Pending, RemoteReply | null>;
+  readonly #calls: LeaderCalls<Pending, RemoteReply>;
 
   constructor(deps: RemoteRenewalsDeps, local: LocalRenewals) {
     this.#deps = deps;
     this.#local = local;
-    this.#calls = new LeaderCalls<Pending, RemoteReply | null>(deps, {
+    this.#calls = new LeaderCalls<Pending, RemoteReply>(deps, {
       callsMax: CALLS_MAX,
       immediateCalls: 1,
       sizeMax: LEASES_PER_CALL,
@@ -46,29 +46,25 @@ export class RemoteRenewals {
       notLeader: AGAIN,
       call: async (leader, batch) => {
         const reply = await this.#call(leader, batch).catch(asCallError);
-        return reply instanceof PeerCallError ? batch.map(() => reply) : reply;
+        if (reply instanceof PeerCallError) return batch.map(() => reply);
+        return reply.map((each) => each ?? withoutResult(leader));
       },
     });
   }
 
-  async renew(renewal: Renewal, deadline: Millis): Promise<RemoteReply> {
+  renew(renewal: Renewal, deadline: Millis): Promise<RemoteReply> {
     const { leaders, isCurrentRelease } = this.#deps;
+    const leader = leaders.leader ?? leaders.self;
+    if (isCurrentRelease(leader))
+      return new Promise((resolve) => this.#calls.submit({ renewal, deadline }, resolve));
+    const written = this.#local.renew(renewal, deadline);
     // The previous release would take a renewal by this node for one by an anonymous client.
-    if (renewal.author === "node" && !isCurrentRelease(leaders.leader ?? leaders.self))
-      return this.#local.renew(renewal, deadline);
-    const reply = await new Promise<RemoteReply | null>((resolve) => {
-      this.#calls.submit({ renewal, deadline }, resolve);
+    if (renewal.author === "node") return written;
+    return relayIfSlow(this.#deps, {
+      leader,
+      written,
+      relay: (done) => this.#calls.submit({ renewal, deadline }, done),
     });
-    return reply ?? this.#renewAfterRelay(renewal, deadline);
-  }
-
-  /** A leader of the previous release reports only success, and changes no TTL. */
-  async #renewAfterRelay(renewal: Renewal, deadline: Millis): Promise<RemoteReply> {
-    const { leader, self } = this.#deps.leaders;
-    const reply = await this.#local.renew(renewal, deadline);
-    const isUndecided = reply.type === "again" || (reply.type === "failed" && reply.retryable);
-    if (!isUndecided) return reply;
-    return new PeerCallError(leader ?? self, "the renewal may have been applied", { sent: true });
   }
 
   #call(leader: NodeId, batch: readonly Pending[]): Promise<readonly (RenewalReply | null)[]> {

@@ -29,7 +29,7 @@ import { RenewalTurns } from "./renewal-turns.ts";
 export interface RenewerDeps extends LocalRenewalsDeps, RemoteRenewalsDeps {
   readonly permissions: Pick<Permissions, "authorize" | "currentUserOf">;
   readonly readBarrier: Pick<ReadBarrier, "checkForwarding" | "waitForReadIndex">;
-  readonly timeouts: Pick<Timeouts, "requestMs" | "silenceMs">;
+  readonly timeouts: Pick<Timeouts, "peerMs" | "requestMs" | "silenceMs">;
 }
 
 type RenewedOf<Target extends RenewalTarget> = Extract<Renewed, Pick<Target, "type">>;
