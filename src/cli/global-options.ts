@@ -78,7 +78,7 @@ export function moveGlobalOptionsAfterCommand(program: Command, args: readonly s
     }
     const option = options.find((each) => matchesOption(word, each));
     if (option === undefined) break;
-    const count = word === option.long || word === option.short ? 2 : 1;
+    const count = wordCount(word, option);
     if (rest.length < count) {
       throw new InvalidArgumentError(`option '${option.flags}' argument missing`);
     }
@@ -88,6 +88,18 @@ export function moveGlobalOptionsAfterCommand(program: Command, args: readonly s
   // about an unknown command.
   const isComplete = command.commands.length === 0 || HAS_DEFAULT.has(command.name());
   return [...names, ...(isComplete ? moved : []), ...rest];
+}
+
+/** The first word after the global options. Returns undefined if another option precedes it. */
+export function commandWord([word, ...rest]: readonly string[]): string | undefined {
+  if (word?.startsWith("-") !== true) return word;
+  const option = globalOptions().find((each) => matchesOption(word, each));
+  return option && commandWord(rest.slice(wordCount(word, option) - 1));
+}
+
+/** The number of words of an option that begins with `word`, including its value. */
+function wordCount(word: string, { long, short }: Option): number {
+  return word === long || word === short ? 2 : 1;
 }
 
 /** Whether `word` is the option in any form, such as `--endpoints`, `--endpoints=x` or `-ex`. */

@@ -1,90 +1,29 @@
 /** Builds and runs the `quorate` program, and maps errors to a message and an exit code. */
 import { type Command, CommanderError, InvalidArgumentError } from "commander";
 import about from "../../package.json" with { type: "json" };
+import { addCommands } from "./command-table.ts";
 import { CommandWithHints } from "./command-with-hints.ts";
-import { addAuthCommands } from "./commands/auth.ts";
-import { addBackupCommand } from "./commands/backup.ts";
-import { addCertsCommands } from "./commands/certs.ts";
-import { addCompactCommand } from "./commands/compact.ts";
-import { addCompletionCommand } from "./commands/completion.ts";
-import { addDeleteCommand } from "./commands/delete.ts";
-import { addDuCommand } from "./commands/du.ts";
+import { etcdArguments } from "./etcd-arguments.ts";
 import { CommandError, EXIT, Interrupted } from "./exit.ts";
-import { addExportCommand } from "./commands/export.ts";
-import { addFolderCommands } from "./folders/commands.ts";
-import { globalOptionsHelp, moveGlobalOptionsAfterCommand } from "./global-options.ts";
+import { commandWord, globalOptionsHelp, moveGlobalOptionsAfterCommand } from "./global-options.ts";
 import { wildcardWarnings } from "./hints.ts";
-import { addHistoryCommand } from "./commands/history.ts";
-import { addImportCommand } from "./commands/import.ts";
-import { addKeyCommands } from "./commands/key.ts";
-import { addLeaderCommand } from "./commands/leader.ts";
-import { addLeaseCommands } from "./commands/lease.ts";
-import { addListCommand } from "./commands/list.ts";
-import { addLockCommand } from "./commands/lock.ts";
-import { addManCommand } from "./commands/man.ts";
-import { addMemberCommands } from "./commands/member.ts";
-import { addQuotaCommands } from "./commands/quota.ts";
 import { hideSecrets } from "./secrets.ts";
 import { exitOnOutputError, warn } from "./session.ts";
-import { addStatusCommand } from "./commands/status.ts";
-import { addTokenCommands } from "./commands/token.ts";
-import { addTopCommand } from "./commands/top.ts";
-import { addTxnCommand } from "./commands/txn.ts";
-import { addUndoCommand } from "./undo/command.ts";
-import { addUserCommands } from "./commands/user.ts";
-import { normalizeVariables, refuseMisspelledVariables, variableWarnings } from "./variables.ts";
-import { addWaitCommand } from "./commands/wait.ts";
-import { addWatchCommand } from "./commands/watch.ts";
+import {
+  hasUnknownVariables,
+  normalizeVariables,
+  refuseMisspelledVariables,
+  variableWarnings,
+} from "./variables.ts";
 import { formatChoices } from "./choices.ts";
 import { AmbiguousArgumentError, OperatorError } from "../lib/operator-error.ts";
 import { InputError } from "../lib/input-error.ts";
-import { addEtcdCommand, etcdArguments, runAsEtcd } from "./commands/etcd.ts";
-import { addEtcdSnapshotCommand } from "./commands/etcd-snapshot.ts";
-import { addInspectCommand } from "./commands/inspect.ts";
-import { addRecoverCommand } from "./commands/recover.ts";
-import { addRestoreCommand } from "./commands/restore.ts";
-import { addServeCommand } from "./commands/serve.ts";
 import { oneLine } from "../lib/text.ts";
 import { StorageError } from "../core/storage/storage-error.ts";
 import { withLocalTimes } from "./times.ts";
 
-const COMMANDS = [
-  addServeCommand,
-  addEtcdCommand,
-  addKeyCommands,
-  addDeleteCommand,
-  addHistoryCommand,
-  addUndoCommand,
-  addFolderCommands,
-  addListCommand,
-  addWatchCommand,
-  addWaitCommand,
-  addTxnCommand,
-  addLockCommand,
-  addLeaseCommands,
-  addMemberCommands,
-  addLeaderCommand,
-  addAuthCommands,
-  addUserCommands,
-  addTokenCommands,
-  addStatusCommand,
-  addTopCommand,
-  addDuCommand,
-  addQuotaCommands,
-  addCompactCommand,
-  addBackupCommand,
-  addExportCommand,
-  addImportCommand,
-  addCertsCommands,
-  addRestoreCommand,
-  addRecoverCommand,
-  addInspectCommand,
-  addEtcdSnapshotCommand,
-  addCompletionCommand,
-  addManCommand,
-];
-
-export function createProgram(): Command {
+/** With the name of a command, the program may lack the other commands. */
+export async function createProgram(name?: string): Promise<Command> {
   const program = new CommandWithHints("quorate")
     .description("A replicated key-value server that can replace etcd, and its client.")
     .version(about.version)
@@ -95,15 +34,19 @@ export function createProgram(): Command {
     .addHelpText("after", ({ command }) => globalOptionsHelp(command))
     .showSuggestionAfterError()
     .exitOverride();
-  for (const add of COMMANDS) add(program);
+  await addCommands(program, name);
   // Otherwise --version and -V would match anywhere, even in a value such as -Verbose.
   return program.enablePositionalOptions();
 }
 
 /** Runs the command in `process.argv`, and sets `process.exitCode`. */
 export async function runCommandLine(): Promise<void> {
-  const program = createProgram();
   normalizeVariables(process.env);
+  const args = process.argv.slice(2);
+  const etcdArgs = etcdArguments(process);
+  const partial = await createProgram(etcdArgs === null ? commandWord(args) : "etcd");
+  // A variable that this command does not read may belong to another one.
+  const program = hasUnknownVariables(partial, process.env) ? await createProgram() : partial;
   const warnings = variableWarnings(program, process.env);
   program.hook("preAction", (_program, command) => {
     if (command.name() !== "complete") refuseMisspelledVariables(program, process.env);
@@ -112,20 +55,18 @@ export async function runCommandLine(): Promise<void> {
     wildcardWarnings(command).forEach(warn);
   });
   try {
-    const etcdArgs = etcdArguments(process);
     if (etcdArgs !== null) {
       refuseMisspelledVariables(program, process.env);
+      const { runAsEtcd } = await import("./commands/etcd.ts");
       return await runAsEtcd(etcdArgs, program);
     }
-    await program.parseAsync(moveGlobalOptionsAfterCommand(program, process.argv.slice(2)), {
-      from: "user",
-    });
+    await program.parseAsync(moveGlobalOptionsAfterCommand(program, args), { from: "user" });
   } catch (error) {
     // A misspelled variable may be the cause.
     if (error instanceof InputError) warnings.forEach(warn);
     process.exitCode = exitCodeOf(error);
     if (error instanceof AmbiguousArgumentError)
-      process.stderr.write(formatChoices(process.argv.slice(2), error.ambiguity));
+      process.stderr.write(formatChoices(args, error.ambiguity));
   }
 }
 

@@ -6,6 +6,7 @@ import { CommandError, EXIT } from "./exit.ts";
 
 type Environment = Record<string, string | undefined>;
 
+const PREFIX = "QUORATE_";
 /** The variables that client commands read, and the one that names the settings file. */
 const NORMALIZED = [
   "ENDPOINTS",
@@ -16,7 +17,7 @@ const NORMALIZED = [
   "CERT_KEY",
   "TIMEOUT",
   "CONFIG",
-].map((name) => `QUORATE_${name}`);
+].map((name) => PREFIX + name);
 /** `quorate lock` and `quorate watch` set these for the programs that they run. */
 const CHILD_PROCESS_VARIABLES =
   /^QUORATE_(LOCK_KEY|LOCK_TOKEN|RUN|RUN_IDS|EVENT|KEY|VALUE|REVISION)$/;
@@ -39,8 +40,7 @@ export function normalizeVariables(env: Environment): void {
  */
 export function refuseMisspelledVariables(program: Command, env: Readonly<Environment>): void {
   const known = knownVariables(program);
-  // One slip leaves either the start or the end of QUORATE_ intact.
-  for (const name of unknownVariables(known, env).filter((each) => /QUO|TE_/i.test(each))) {
+  for (const name of unknownVariables(known, env)) {
     const meant = [...known].filter((each) => isOneSlipFrom(name, each));
     if (meant.length === 0 || meant.some((each) => trimEnvValue(env[each] ?? "") !== "")) continue;
     const problem = name.startsWith("\ufeff") ? "begins with a byte order mark" : "is unknown";
@@ -60,16 +60,29 @@ export function variableWarnings(program: Command, env: Readonly<Environment>): 
     });
 }
 
+/** Whether a variable is probably meant for Quorate, although no command of `program` reads it. */
+export function hasUnknownVariables(program: Command, env: Readonly<Environment>): boolean {
+  return unknownVariables(knownVariables(program), env).length > 0;
+}
+
 function knownVariables(program: Command): ReadonlySet<string> {
   return new Set([...NORMALIZED, ...variablesOf(program)]);
 }
 
 function unknownVariables(known: ReadonlySet<string>, env: Readonly<Environment>): string[] {
-  return Object.entries(env).flatMap(([name, value = ""]) => {
+  const names = Object.keys(env).filter((name) => !known.has(name) && resemblesOwnVariable(name));
+  return names.filter((name) => {
     const isService =
-      KUBERNETES_VARIABLES.test(name) || (name.endsWith("_PORT") && value.includes("://"));
-    return known.has(name) || CHILD_PROCESS_VARIABLES.test(name) || isService ? [] : name;
+      KUBERNETES_VARIABLES.test(name) || (name.endsWith("_PORT") && env[name]?.includes("://"));
+    return !CHILD_PROCESS_VARIABLES.test(name) && !isService;
   });
+}
+
+/** Whether the name begins with the prefix, or with one slip in it. */
+function resemblesOwnVariable(name: string): boolean {
+  // One slip leaves either the start or the end of the prefix intact.
+  if (!/QUO|TE_/i.test(name)) return false;
+  return [-1, 0, 1].some((extra) => isOneSlipFrom(name.slice(0, PREFIX.length + extra), PREFIX));
 }
 
 function variablesOf({ options, commands }: Command): string[] {

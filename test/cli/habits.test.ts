@@ -82,7 +82,7 @@ describe("an option without its value", () => {
         );
       }
     };
-    await check(createProgram(), []);
+    await check(await createProgram(), []);
   });
 
   test.each(["del --prefix --yes", "del --prefix --timeout=1s", "watch --prefix -- ls"])(

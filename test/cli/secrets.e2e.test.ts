@@ -49,7 +49,7 @@ test.for([
   [`-uroot:${SECRET}`, "--unknown"],
 ])("the usage error of every command hides the password in %j (%#)", async (words) => {
   // The arguments of the completion are unfinished commands, so it has no usage errors.
-  const commands = commandsBelow(createProgram()).filter(([name]) => name !== "complete");
+  const commands = commandsBelow(await createProgram()).filter(([name]) => name !== "complete");
   for (const names of commands) expectHidden(await inProcess([...names, ...words]));
 });
 

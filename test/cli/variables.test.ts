@@ -63,7 +63,7 @@ test.each(["QUORATE_ROOT_PASWRD", "QUORATE_TNKEO", "QUORATE_VERSION", "QUORATE_K
   },
 );
 
-test("the deployment files and the examples set only known variables", () => {
+test("the deployment files and the examples set only known variables", async () => {
   const root = join(import.meta.dirname, "../..");
   const patterns = ["{deploy,examples}/**", "docker-compose*.yml", "Dockerfile"];
   const names = globSync(patterns, { cwd: root, exclude: ["**/node_modules"] })
@@ -75,5 +75,5 @@ test("the deployment files and the examples set only known variables", () => {
   const ofCompose = /^QUORATE_(IMAGE|OWNER|ADDRESS|CLUSTER)$/;
   const set = names.filter((name) => !ofCompose.test(name));
   const env = Object.fromEntries(set.map((name) => [name, "x"]));
-  expect(variableWarnings(createProgram(), env)).toEqual([]);
+  expect(variableWarnings(await createProgram(), env)).toEqual([]);
 });

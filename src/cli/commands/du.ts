@@ -1,12 +1,13 @@
 /** `quorate du`: shows which prefixes use the space, in a cluster or in a file. */
 import { type Command, Option } from "commander";
-import type { NamedPrefix, Usage } from "../../client/index.ts";
+import type { Usage } from "../../client/index.ts";
 import { integerParser, readName } from "../argument-parsers.ts";
 import { explainSpace, spaceOfCluster } from "../du-space.ts";
 import { identityOption, requireBackupForIdentity } from "../global-options.ts";
 import { checkArguments } from "../input.ts";
+import { displayPrefix, prefixBytes, prefixToJson } from "../named-prefix.ts";
 import { runOffline } from "../offline-command.ts";
-import { displayValue, type Output } from "../output.ts";
+import type { Output } from "../output.ts";
 import { type CommonOptions, warn, warnIfEmpty, withExamples, withSession } from "../session.ts";
 import { pluralize, formatSize } from "../units.ts";
 
@@ -78,18 +79,4 @@ async function printUsage({ children, omitted, ...sums }: Usage, output: Output)
   warnIfEmpty(output, "there are no keys");
   if (omitted > 0)
     warn(`${pluralize(omitted, "smaller child is", "smaller children are")} omitted`);
-}
-
-/** The text of a prefix, with escapes if it is not UTF-8. */
-export function displayPrefix({ prefix, keyEncoding }: NamedPrefix): string {
-  return keyEncoding === undefined ? prefix : displayValue(Buffer.from(prefix, keyEncoding));
-}
-
-export function prefixBytes({ prefix, keyEncoding }: NamedPrefix): Uint8Array {
-  return Buffer.from(prefix, keyEncoding);
-}
-
-/** A prefix for JSON, in base64 if it is not UTF-8. */
-export function prefixToJson({ prefix, keyEncoding }: NamedPrefix) {
-  return { prefix, ...(keyEncoding !== undefined && { key_encoding: keyEncoding }) };
 }

@@ -1,6 +1,6 @@
 /** `quorate etcd`: runs a node with etcd's configuration. */
-import { basename } from "node:path";
 import type { Command } from "commander";
+import { isNamedEtcd } from "../etcd-arguments.ts";
 import { exitOnOutputError } from "../session.ts";
 import { variableWarnings } from "../variables.ts";
 import { start } from "./serve.ts";
@@ -21,20 +21,6 @@ export function addEtcdCommand(program: Command): void {
     .command("etcd")
     .description("Run a node with etcd's flags, variables or configuration file.")
     .addHelpText("after", NOTES);
-}
-
-/** Returns the arguments for `runAsEtcd`, or null if the program was not invoked as etcd. */
-export function etcdArguments(invocation: Invocation) {
-  const args = invocation.argv.slice(2);
-  if (isNamedEtcd(invocation)) return args;
-  return args[0] === "etcd" ? args.slice(1) : null;
-}
-
-type Invocation = Pick<NodeJS.Process, "argv" | "argv0">;
-
-/** Checks `argv0` too, because the single-executable build has no script name. */
-function isNamedEtcd({ argv: [, script = ""], argv0 }: Invocation): boolean {
-  return [script, argv0].some((path) => /^etcd(\.js|\.exe)?$/.test(basename(path)));
 }
 
 /** Rejects with InputError if the configuration cannot be used. */

@@ -4,7 +4,7 @@ import type { Quota } from "../../client/index.ts";
 import { parseSize } from "../../lib/parse.ts";
 import { type AllKeysFlag, allKeysOption, prefixArgument, selectedPrefix } from "../all-keys.ts";
 import { integerParser } from "../argument-parsers.ts";
-import { displayPrefix, prefixBytes, prefixToJson } from "./du.ts";
+import { displayPrefix, prefixBytes, prefixToJson } from "../named-prefix.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import type { ListItem } from "../output.ts";
 import {

@@ -1,6 +1,6 @@
 /** Renders `quorate top --by`: the busiest prefixes or clients. */
 import type { Top, TopRow } from "../../client/index.ts";
-import { displayPrefix, prefixToJson } from "../commands/du.ts";
+import { displayPrefix, prefixToJson } from "../named-prefix.ts";
 import type { ListItem, Output } from "../output.ts";
 import { warn } from "../session.ts";
 import { formatSize } from "../units.ts";
