@@ -126,8 +126,8 @@ export function ensureHeapLimit(beforeExec: () => void): void {
   const { argv0, execArgv, execPath } = process;
   const [, script = "", ...args] = process.argv;
   const launch = { names: [argv0, script], args, execArgv, env: process.env };
-  const isMarked = REEXEC_MARKER.every((arg, at) => args.at(at - REEXEC_MARKER.length) === arg);
-  if (isMarked && buildsState(launch)) {
+  if (!buildsState(launch)) return;
+  if (REEXEC_MARKER.every((arg, at) => args.at(at - REEXEC_MARKER.length) === arg)) {
     process.argv.length -= REEXEC_MARKER.length;
     return;
   }
