@@ -11,6 +11,11 @@ import { sendProbe } from "./probe.ts";
 const IS_SOURCE = import.meta.url.endsWith(".ts");
 const EXTENSION = IS_SOURCE ? "ts" : "js";
 const PROGRAM = IS_SOURCE ? "../main.ts" : "../quorate.js";
+/**
+ * The nodes leave no files in the temporary directory, so their compile cache is in the package.
+ * Whoever can write there can also change the program. Node.js skips a cache that it cannot write.
+ */
+const COMPILE_CACHE = `${IS_SOURCE ? "../.." : ".."}/node_modules/.cache/quorate`;
 
 /** A paused child cannot notice that its parent has exited, so this script resumes it then. */
 const RESUME_SCRIPT =
@@ -22,6 +27,10 @@ export interface ChildOptions {
   readonly onLine: (line: string) => void;
   /** A folder that the child deletes if its parent exits first. */
   readonly temporaryFolder?: string;
+}
+
+export function compileCacheFolder(): string {
+  return fileURLToPath(new URL(COMPILE_CACHE, import.meta.url));
 }
 
 export class Child {

@@ -3,7 +3,7 @@
  * settings, and needs neither TLS nor credentials.
  */
 import { join } from "node:path";
-import { Child } from "./child.ts";
+import { Child, compileCacheFolder } from "./child.ts";
 import { HOST, type Ports } from "./ports.ts";
 
 /** What a process needs to run, and the credentials for flags that name an S3 bucket. */
@@ -125,8 +125,7 @@ function environment(): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(([name]) => INHERITED.test(name));
   return {
     ...Object.fromEntries(inherited),
-    // The cache would stay in the temporary directory.
-    NODE_DISABLE_COMPILE_CACHE: "1",
+    NODE_COMPILE_CACHE: compileCacheFolder(),
     // Node.js passes this variable on unless it is listed.
     NODE_V8_COVERAGE: undefined,
   };

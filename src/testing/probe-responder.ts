@@ -2,8 +2,10 @@
  * Preload this with `node --import` to send the parent's probes from within a node. An HTTP mock in
  * the parent could intercept every connection that the parent opens itself.
  */
-import { get } from "node:http";
 import type { Probe, ProbeResult } from "./probe.ts";
+
+// An `import` would evaluate all exports, and some of them load a second copy of undici.
+const { get } = process.getBuiltinModule("node:http");
 
 process.on("message", ({ id, url }: Probe) => {
   const respond = (body: string | null): void => {

@@ -40,6 +40,9 @@ export class Ticker {
   start(onTick: () => void): void {
     this.#onTick = onTick;
     this.#setTimer(false);
+    const { raft, runtime } = this.#deps;
+    // A sole member has no election timeout to wait for.
+    if (raft.core.isSoleMember) this.requestAt(runtime.now());
   }
 
   stop(): void {

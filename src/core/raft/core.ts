@@ -170,7 +170,7 @@ export class Core {
   }
 
   /** True if no other node has ever been a member, so no other leader can exist. */
-  private get isSoleMember(): boolean {
+  get isSoleMember(): boolean {
     const { current, index } = this.configurations;
     return index === 0 && current.members.length === 1 && isVoter(current, this.id);
   }

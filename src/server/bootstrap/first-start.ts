@@ -4,8 +4,13 @@ import { type HelloResponse, mayStart, type NodeIdentity } from "../../core/driv
 import type { NodeId } from "../../core/raft/types.ts";
 import { StorageError } from "../../core/storage/storage-error.ts";
 
-/** The interval between rounds of calls to the other founders. */
-export const RETRY_INTERVAL_MS = 200;
+const RETRY_STEP_MS = 10;
+const RETRY_MAX_MS = 200;
+
+/** The pause after a round of calls to the other founders, which often start a moment later. */
+export function retryDelayMs(round: number): number {
+  return Math.min((round + 1) * RETRY_STEP_MS, RETRY_MAX_MS);
+}
 
 export interface FirstStartCheck {
   readonly identity: NodeIdentity;
@@ -53,7 +58,7 @@ export async function checkFirstStart(
     } else if (round === 0) {
       onWaiting();
     }
-    await sleep(RETRY_INTERVAL_MS, undefined, { signal });
+    await sleep(retryDelayMs(round), undefined, { signal });
   }
 }
 

@@ -18,7 +18,7 @@ import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts"
 import { hasHadData } from "./directory/contents.ts";
 import { memberPathsOf } from "./directory/member-directory.ts";
 import { refusalMessage } from "./directory/refusals.ts";
-import { RETRY_INTERVAL_MS, waitingMessage } from "./first-start.ts";
+import { retryDelayMs, waitingMessage } from "./first-start.ts";
 import { decideFounding } from "./founding-decision.ts";
 import { shouldJoin } from "./join.ts";
 import { JoinErrorLog } from "./join-errors.ts";
@@ -84,7 +84,7 @@ async function askUntilSettled(
     if (!logged.has(what)) log.info(message);
     logged.add(what);
   };
-  for (;;) {
+  for (let round = 0; ; round++) {
     const replies = await askForOrigins(asked, transport, timeoutsFor(config.electionMs).peerMs);
     const decision = decideFounding({ ...own, replies });
     const hasMember = [...replies.values()].some(({ type }) => type === "member");
@@ -110,7 +110,7 @@ async function askUntilSettled(
         `${founders.toSorted()[0]} to restore or check the backups: see its log and settings`,
       );
     }
-    await sleep(RETRY_INTERVAL_MS, undefined, { signal });
+    await sleep(retryDelayMs(round), undefined, { signal });
   }
 }
 

@@ -78,3 +78,20 @@ test("after a transfer, the new leader ticks at the usual interval", async () =>
   await cluster.runFor(ELECTION_MS);
   expect([core.role.kind, core.missedHeartbeats]).toEqual(["leader", 0]);
 });
+
+test("a sole member is elected before its first regular tick", async () => {
+  const cluster = new ReliableCluster("sole", { nodes: 1 });
+  const [node] = cluster.nodes;
+  node.start();
+  await cluster.runUntil("the start", ELECTION_MS, () => node.life?.node !== undefined);
+  const core = coreOf(node);
+  await cluster.runFor(core.options.tickMs / 2);
+  expect(core.term).toBe(1);
+});
+
+test("one of several founders waits for its election timeout", async () => {
+  const cluster = new ReliableCluster("founder", { nodes: 3 });
+  for (const node of cluster.nodes) node.start();
+  await cluster.runFor(ELECTION_MS / 2);
+  expect(cluster.nodes.map((node) => coreOf(node).role.kind)).toEqual(Array(3).fill("follower"));
+});
