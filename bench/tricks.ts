@@ -1,11 +1,9 @@
 /**
- * Measures what the tricks of the bundle and of garbage collection gain, by building the program
- * without each: `node bench/tricks.ts MODE [ROUNDS]`. All times are CPU times.
+ * Measures what the tricks of garbage collection gain, by building the program without each:
+ * `node bench/tricks.ts MODE [ROUNDS]`. All times are CPU times.
  *
  * These are the modes, with the medians of at least three runs, with and without the trick:
- * - `start`: the bundle loads only the exports of Node.js that it uses. Resident memory was 110 MiB
- *   instead of 115.
- * - `memory`: an idle node starts a collection. In 0.7.0, resident memory after a compaction was
+ * - `memory`: an idle node starts a collection. Resident memory after a compaction was
  *   960 MiB instead of 1,230. Flags set the heap's growth between collections, and 600,000 writes
  *   took 13 s instead of 17.
  * - `pause`: `--stress-incremental-marking` moves that collection to the background. With TTLs, the
@@ -25,7 +23,6 @@ import { setTimeout as sleep } from "node:timers/promises";
 import autocannon from "autocannon";
 import type { Plugin } from "rolldown";
 import { bundle } from "../dev/build/bundle.ts";
-import { builtinsOnDemand } from "../dev/build/builtins-on-demand.ts";
 import { Cluster, type Member } from "../test/support/cluster.ts";
 import { until } from "../test/support/until.ts";
 import { cpuSeconds } from "./child.ts";
@@ -52,12 +49,11 @@ function replacement(from: RegExp, to: string, file: string): Plugin {
 
 /** Builds the program with other code in one of its functions for V8. */
 function replacing(from: RegExp, to: string, file = "garbage-collection.ts"): readonly Plugin[] {
-  return [builtinsOnDemand, replacement(from, to, file)];
+  return [replacement(from, to, file)];
 }
 
-const START: Variants = { shipped: [builtinsOnDemand], "with plain imports": [] };
 const MEMORY: Variants = {
-  shipped: [builtinsOnDemand],
+  shipped: [],
   "without idle collection": replacing(/function startCollection.*/, "$& return;"),
   "blocking idle collection": replacing(
     /function startCollection.*/,
@@ -129,11 +125,6 @@ async function post(url: string, body: object): Promise<{ revision: number }> {
   return (await response.json()) as { revision: number };
 }
 
-async function measureStart({ members: [node] }: Cluster): Promise<Figures> {
-  const { pid } = node.process;
-  return { "CPU ms": 1_000 * cpuSeconds(pid), MiB: residentMiB(pid) };
-}
-
 /** Rewrites all keys, compacts their history, and leaves the node idle. */
 async function measureMemory({ members: [node] }: Cluster): Promise<Figures> {
   const { pid } = node.process;
@@ -184,17 +175,16 @@ async function measurePromotion({ members: [node] }: Cluster): Promise<Figures> 
   };
 }
 
-const [mode = "start", rounds = mode === "start" ? 15 : 3] = process.argv.slice(2);
+const [mode = "", rounds = 3] = process.argv.slice(2);
 const chosen = {
-  start: { builds: START, measure: measureStart },
   memory: { builds: MEMORY, measure: measureMemory },
   pause: { builds: PAUSE, measure: measurePause },
   promotion: { builds: PROMOTION, measure: measurePromotion },
 }[mode];
-assert(chosen, "usage: tricks.ts start|memory|pause|promotion [ROUNDS]");
+assert(chosen, "usage: tricks.ts memory|pause|promotion [ROUNDS]");
 const parent = mkdtempSync(join(import.meta.dirname, "..", ".bench-"));
 
-async function run(program: string, measure: typeof measureStart): Promise<Figures> {
+async function run(program: string, measure: typeof measureMemory): Promise<Figures> {
   const settings = { "log-level": "error" };
   const env = { NODE_COMPILE_CACHE: join(parent, "cache"), NODE_EXTRA_CA_CERTS: undefined };
   const cluster = await Cluster.start({
@@ -218,7 +208,7 @@ try {
   for (const [name, plugins] of Object.entries(chosen.builds)) {
     const program = await bundle(join(parent, String(variants.length)), plugins);
     // The first start fills the compile cache.
-    await run(program, measureStart);
+    await run(program, async () => ({}));
     variants.push({ name, program, runs: [] });
   }
   for (let round = 0; round < Number(rounds); round++) {

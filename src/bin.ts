@@ -1,13 +1,14 @@
-#!/usr/bin/env node
-/** The installed `quorate` command: checks the Node.js version, and then loads the program. */
+/** The entry point of the bundle: checks the Node.js version, and then loads the program. */
 
-try {
-  await import("./client/nodejs-version.ts");
-} catch (error) {
-  process.stderr.write(`${(error as Error).message}\n`);
+// The bundle is CommonJS, which has no top-level await.
+void import("./client/nodejs-version.ts").then(loadProgram, (error: Error) => {
+  process.stderr.write(`${error.message}\n`);
   process.exit(1);
+});
+
+async function loadProgram(): Promise<void> {
+  // Runs before the program is loaded, because it may re-execute the process.
+  await import("./server/process/launch.ts");
+  (await import("./server/process/compile-cache.ts")).useCompileCache();
+  await import("./main.ts");
 }
-// Runs before the program is loaded, because it may re-execute the process.
-await import("./server/process/launch.ts");
-(await import("./server/process/compile-cache.ts")).useCompileCache();
-await import("./main.ts");

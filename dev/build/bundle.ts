@@ -1,11 +1,10 @@
 /** Bundles the program and its packages into a few files, which halves the startup time. */
-import { readdirSync } from "node:fs";
+import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type BuildOptions, build, type Plugin } from "rolldown";
 import { PACKAGE_FILES, readAsset, SHARED_FILES, UI_FOLDER } from "../../src/http/asset-files.ts";
 import { bcryptSource } from "../../src/service/auth/bcrypt-source.nodejs.ts";
 import { startChunks } from "./chunks.ts";
-import { builtinsOnDemand } from "./builtins-on-demand.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 const ASSET = "asset:";
@@ -47,7 +46,6 @@ const common: BuildOptions = {
   logLevel: "warn",
   // The package's main file is UMD, whose calls of `require` cannot be bundled.
   resolve: { alias: { "jsonc-parser": "jsonc-parser/lib/esm/main.js" } },
-  plugins: [embedAssets, embedBcrypt, builtinsOnDemand],
 };
 /**
  * V8 keeps the source in memory, at two bytes for each character unless all of it is ASCII. Names
@@ -55,26 +53,47 @@ const common: BuildOptions = {
  */
 const COMPACT = { charset: "ascii", comments: false } as const;
 
+/** The installed command. An `import` of the chunk would scan it for exports first. */
+const COMMAND = `\
+#!/usr/bin/env node
+import { createRequire } from "node:module";
+createRequire(import.meta.url)("./lib/bin.cjs");
+`;
+
 /** Writes the program and the client into `folder`. Returns the file to run. */
-export async function bundle(
-  folder: string,
-  plugins: readonly Plugin[] = [builtinsOnDemand],
-): Promise<string> {
+export async function bundle(folder: string, plugins: readonly Plugin[] = []): Promise<string> {
+  await bundleChunks(join(folder, "lib"), plugins);
+  await bundleClient(join(folder, "client"));
+  const command = join(folder, "quorate.js");
+  writeFileSync(command, COMMAND);
+  return command;
+}
+
+/**
+ * Writes the program into `folder`, with the entry point `bin.cjs`. The package and the single
+ * executable run the same chunks.
+ *
+ * The chunks are CommonJS, because the executable has no stable API to compile an ES module. An
+ * `import` would also evaluate all exports of a module of Node.js, and many of those load further
+ * modules, such as a second copy of undici.
+ */
+export async function bundleChunks(folder: string, plugins: readonly Plugin[] = []): Promise<void> {
   await build({
     ...common,
     plugins: [embedAssets, embedBcrypt, ...plugins],
-    input: { quorate: "src/bin.ts" },
+    input: "src/bin.ts",
     preserveEntrySignatures: "allow-extension",
     output: {
       dir: folder,
-      format: "esm",
-      chunkFileNames: "lib/[name]-[hash].js",
+      format: "cjs",
+      strict: true,
+      dynamicImportInCjs: false,
+      entryFileNames: "[name].cjs",
+      chunkFileNames: "[name]-[hash].cjs",
       ...COMPACT,
       codeSplitting: { groups: [startChunks(ROOT)] },
     },
   });
-  await bundleClient(join(folder, "client"));
-  return join(folder, "quorate.js");
 }
 
 /**
@@ -93,15 +112,8 @@ export async function bundleClient(path: string): Promise<void> {
   for (const output of outputs) {
     await build({
       ...common,
-      plugins: [],
       input: "src/client/index.ts",
       output: { ...output, strictExecutionOrder: true },
     });
   }
-}
-
-/** Writes the whole program into one self-contained file. */
-export async function bundleSingleFile(file: string): Promise<void> {
-  const output = { file, format: "esm", codeSplitting: false, ...COMPACT } as const;
-  await build({ ...common, input: "src/main.ts", output });
 }

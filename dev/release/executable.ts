@@ -1,8 +1,9 @@
 /** Builds the program as a single executable that contains Node.js. */
 import { execFileSync } from "node:child_process";
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { bundleSingleFile } from "../build/bundle.ts";
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { build } from "rolldown";
+import { bundleChunks } from "../build/bundle.ts";
 
 export type Architecture = "x64" | "arm64";
 
@@ -17,25 +18,42 @@ export async function buildExecutable(
   folder: string,
   { arch, node }: ExecutableOptions,
 ): Promise<string> {
-  const parts = join(folder, "parts");
-  const main = join(parts, "main.mjs");
-  await bundleSingleFile(main);
-  const output = join(folder, "quorate");
-  const config = {
-    main,
-    mainFormat: "module",
-    executable: node,
-    output,
-    disableExperimentalSEAWarning: true,
-    // The code cache halves the startup time, but works only on the architecture that built it.
-    useCodeCache: arch === process.arch,
-  };
-  const file = join(parts, "sea.json");
-  writeFileSync(file, JSON.stringify(config));
-  // A fixed seed makes the build reproducible.
-  execFileSync(process.execPath, ["--random-seed=1", "--build-sea", file], { stdio: "pipe" });
+  const parts = resolve(folder, "parts");
+  await bundleChunks(parts);
+  // A code cache shortens the start, but works only on the architecture that built it.
+  if (arch === process.arch) runNode(parts, ["--eval", await bundleScript("write-code-caches.ts")]);
+  const names = readdirSync(parts).sort();
+  const assets = Object.fromEntries(names.map((name) => [name, name]));
+  // The executable contains this path, so it is relative.
+  const main = "executable-main.cjs";
+  writeFileSync(join(parts, main), await bundleScript("executable-main.ts"));
+  const output = resolve(folder, "quorate");
+  const executable = resolve(node);
+  const config = { main, assets, executable, output, disableExperimentalSEAWarning: true };
+  writeFileSync(join(parts, "sea.json"), JSON.stringify(config));
+  runNode(parts, ["--build-sea", "sea.json"]);
   rmSync(parts, { recursive: true });
   return output;
+}
+
+/** Returns a script of this folder as CommonJS, with everything that it imports. */
+async function bundleScript(name: string): Promise<string> {
+  const { output } = await build({
+    cwd: import.meta.dirname,
+    input: `./${name}`,
+    platform: "node",
+    write: false,
+    output: { format: "cjs", comments: false },
+  });
+  return output[0].code;
+}
+
+/**
+ * A code cache depends on V8's seed, and on everything that the process has compiled before. For a
+ * reproducible build, the process therefore gets a fixed seed, no variables and no script file.
+ */
+function runNode(cwd: string, args: readonly string[]): void {
+  execFileSync(process.execPath, ["--random-seed=1", ...args], { cwd, env: {}, stdio: "pipe" });
 }
 
 export interface NodeFiles {

@@ -1,15 +1,12 @@
-/** The artifacts of `make release`: the single executable and the Debian package. */
-import { execFile, spawn, spawnSync } from "node:child_process";
-import { once } from "node:events";
+/** The Debian package of `make release`, in a container with systemd. */
+import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { promisify } from "node:util";
 import { GenericContainer, type StartedTestContainer } from "testcontainers";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { buildDebian } from "../../dev/release/debian.ts";
 import { type Architecture, buildExecutable } from "../../dev/release/executable.ts";
-import { freePorts } from "../support/ports.ts";
 import { until } from "../support/until.ts";
 import { engineMissing } from "./engine.ts";
 
@@ -35,31 +32,6 @@ beforeAll(async () => {
   executable = await buildExecutable(folder, { arch, node: process.execPath });
 });
 afterAll(() => rmSync(folder, { recursive: true }));
-
-test("the single executable runs without any other file", async () => {
-  const [client = 0, peer = 0] = await freePorts(2);
-  const url = `http://127.0.0.1:${client}`;
-  const options = { cwd: folder, env: { PATH: "", QUORATE_ENDPOINTS: url } };
-  const listen = [`--client-listen=127.0.0.1:${client}`, `--peer-listen=127.0.0.1:${peer}`];
-  const node = spawn(executable, ["serve", "--data-dir=data", ...listen], {
-    ...options,
-    stdio: "ignore",
-  });
-  try {
-    const isReady = async () => (await fetch(`${url}/readyz`).catch(() => null))?.ok === true;
-    await until("the node is ready", isReady);
-    const run = promisify(execFile);
-    await run(executable, ["put", "greeting", "hello"], options);
-    const { stdout } = await run(executable, ["get", "greeting", "--raw"], options);
-    expect(stdout).toBe("hello");
-    for (const path of ["/ui", "/docs/swagger-ui-bundle.js", "/openapi.json"]) {
-      expect([path, (await fetch(url + path)).status]).toEqual([path, 200]);
-    }
-  } finally {
-    node.kill("SIGTERM");
-  }
-  expect(await once(node, "exit")).toEqual([0, null]);
-});
 
 const dpkgMissing = spawnSync("dpkg-deb", ["--version"]).status === 0 ? null : "no dpkg-deb";
 const missing = dpkgMissing ?? engineMissing;

@@ -1,7 +1,8 @@
-/** The built program starts without the packages of optional features. */
+/** The built program loads only the command that it runs, and no package of another feature. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { createProgram } from "../../src/cli/program.ts";
 import { CliFixture } from "../cli/fixture.ts";
 import { CliProcess } from "../cli/run.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
@@ -37,7 +38,10 @@ function recordingLoads(file: string) {
 function loadsIn(list: string) {
   const urls = new Set(readFileSync(list, "utf8").trim().split("\n"));
   const code = [...urls].map((url) => readFileSync(new URL(url), "utf8")).join("\n");
-  return { urls, code, isLoaded: (path: string) => code.includes(`\n// node_modules/${path}`) };
+  const isLoaded = (path: string) => code.includes(`\n// node_modules/${path}`);
+  const defined = code.matchAll(/^\/\/ src\/cli\/(commands\/[\w-]+|\w+\/commands?)\.ts$/gm);
+  const commands = [...defined].map(([, name]) => name.replace(/\/?commands?\/?/, "")).sort();
+  return { urls, code, isLoaded, commands };
 }
 
 async function startCluster() {
@@ -56,6 +60,30 @@ async function startCluster() {
   };
   return { run, loadsOf };
 }
+
+async function loadsOfHelp(words: readonly string[], env: Record<string, string> = {}) {
+  const list = join(temporaryFolder(), "loaded");
+  const given = { env: { ...env, ...recordingLoads(list) } };
+  expect((await new CliProcess([...words, "--help"], given).ended).code).toBe(0);
+  return loadsIn(list);
+}
+
+test("each command loads its own module, and none of the server's code", async () => {
+  const ofNode = ["serve", "etcd", "restore", "recover"];
+  const describesAll = ["completion", "complete", "man"];
+  const names = (await createProgram()).commands.map((command) => command.name());
+  for (const name of names.filter((each) => ![...ofNode, ...describesAll].includes(each))) {
+    const { commands, isLoaded } = await loadsOfHelp([name]);
+    expect.soft(commands, name).toHaveLength(1);
+    expect.soft(["fastify/", "zod/"].filter(isLoaded), name).toEqual([]);
+  }
+});
+
+test("global options and usual variables do not make a command load the others", async () => {
+  const env = { QUORATE_TIMEOUT: "9s", QUORATE_KEY: "a", XDG_STATE_HOME: "/", ETCD_QUOTA: "1" };
+  const words = ["-e", "list", "-ojson", "--timeout=1s", "get"];
+  expect((await loadsOfHelp(words, env)).commands).toEqual(["key"]);
+});
 
 test("commands load the diff code only with --diff", async () => {
   const { loadsOf } = await startCluster();
@@ -121,7 +149,8 @@ test.each([
   onTestFinished(() => node.signal("SIGKILL"));
   await until("the node is ready", () => (node.stdout + node.stderr).includes("ready to serve"));
 
-  const { urls, code, isLoaded } = loadsIn(list);
+  const { urls, code, isLoaded, commands } = loadsIn(list);
+  expect(commands).toEqual(["etcd", "serve"]);
   expect(isLoaded("fastify/")).toBe(true);
   expect(DEFERRED.filter(isLoaded)).toEqual([]);
   expect(code.match(/\P{ASCII}.*/u)?.[0]).toBeUndefined();

@@ -91,7 +91,7 @@ describe.skipIf(registryMissing !== null)(
     test("contains only the program, the client, its types and the manifests", () => {
       const types = files.filter((path) => /^(client|testing)\/[\w-]+\.d\.c?ts$/.test(path));
       expect(types).toContain("client/index.d.ts");
-      const parts = files.filter((path) => /^lib\/[\w-]+(\.min-[\w-]+)?\.js$/.test(path));
+      const parts = files.filter((path) => /^lib\/[\w-]+(\.min-[\w-]+)?\.cjs$/.test(path));
       const manifests = files.filter((path) => /^bundled\/.*\/package\.json$/.test(path));
       for (const name of about.builtIn) {
         expect(manifests).toContain(`bundled/${name}@${about.devDependencies[name]}/package.json`);

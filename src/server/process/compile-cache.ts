@@ -4,10 +4,13 @@ import { enableCompileCache } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-/** Enables the cache, unless `NODE_COMPILE_CACHE` or `NODE_DISABLE_COMPILE_CACHE` is set. */
+/**
+ * Enables the cache, unless `NODE_COMPILE_CACHE` or `NODE_DISABLE_COMPILE_CACHE` is set. The single
+ * executable contains its own cache.
+ */
 export function useCompileCache(): void {
   const { NODE_COMPILE_CACHE: chosen, NODE_DISABLE_COMPILE_CACHE: disabled } = process.env;
-  if (chosen || disabled) return;
+  if (chosen || disabled || process.getBuiltinModule("node:sea").isSea()) return;
   const directory = privateDirectoryIn(tmpdir());
   if (directory !== null) enableCompileCache(directory);
 }
