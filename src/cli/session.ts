@@ -10,6 +10,7 @@ import { adviseUpgrade } from "./older-node.ts";
 import { Output, type OutputFlags } from "./output.ts";
 import { globalOptions } from "./global-options.ts";
 import { type CredentialFlags, credentialEnvironment, resolveCredentials } from "./credentials.ts";
+import { prepareQuickExit } from "./quick-exit.ts";
 import { hideSecrets } from "./secrets.ts";
 import { withLocalTimes } from "./times.ts";
 import { readTlsFiles, type TlsFlags, tlsAdvice, tlsEnvironment } from "./tls-flags.ts";
@@ -168,15 +169,19 @@ export async function withSession(
   }
 }
 
-/** Wraps `work` as a commander action. `work` gets the session, the arguments and the options. */
+/**
+ * Wraps `work` as a commander action. `work` gets the session, the arguments and the options. It
+ * must not import code that a node loads too: see `prepareQuickExit`.
+ */
 export function sessionAction<Args extends unknown[]>(
   commandKind: CommandKind,
   work: (session: Session, ...args: Args) => Promise<number | void>,
 ) {
   return function (this: Command, ...args: Args): Promise<void> {
-    return withSession(this.opts<CommonOptions>(), commandKind, (session) =>
-      work(session, ...args),
-    );
+    return withSession(this.opts<CommonOptions>(), commandKind, (session) => {
+      prepareQuickExit();
+      return work(session, ...args);
+    });
   };
 }
 

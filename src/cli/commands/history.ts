@@ -6,6 +6,7 @@ import { diffOption, identityOption, requireBackupForIdentity } from "../global-
 import type { HistoryQuery } from "../history/sources.ts";
 import { checkArguments } from "../input.ts";
 import { runOffline } from "../offline-command.ts";
+import { prepareQuickExit } from "../quick-exit.ts";
 import { type CommonOptions, withExamples, withSession } from "../session.ts";
 import { readPoint, readRestorePoint } from "../times.ts";
 
@@ -60,6 +61,7 @@ export function addHistoryCommand(program: Command): void {
     const { from, identity } = flags;
     if (from === undefined) {
       return withSession(flags, "read", async (session) => {
+        prepareQuickExit();
         await printHistory(await clusterHistory(session, query), session.output, options);
       });
     }

@@ -119,7 +119,6 @@ async function get(
   key: string,
   { revision, at, consistency, ttl = false }: GetFlags,
 ): Promise<void> {
-  prepareQuickExit();
   const found = await client.get(key, { revision, at, consistency });
   if (found === null) {
     const past = at === undefined ? revision && `revision ${revision}` : formatLocalTime(at);
@@ -156,7 +155,6 @@ async function put(
 }
 
 async function increment({ client, output }: Session, key: string, by?: number): Promise<void> {
-  prepareQuickExit();
   const { value, version, revision } = await client.increment(key, by);
   output.print(String(value), { key, value, version, revision }, [value]);
 }

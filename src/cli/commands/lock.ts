@@ -16,6 +16,7 @@ import {
   withCommonOptions,
   withSession,
 } from "../session.ts";
+import { prepareQuickExit } from "../quick-exit.ts";
 import { oneLine } from "../../lib/text.ts";
 
 interface LockFlags extends CommonOptions {
@@ -92,6 +93,7 @@ export function addLockCommand(program: Command): void {
         throw new CommandError(`specify the program after --, as in: ${example}`, EXIT.usage);
       }
       return withSession(flags, "read", (session) => {
+        prepareQuickExit();
         return lockAndRun(session, { name, words: after }, flags);
       });
     });

@@ -9,6 +9,7 @@ import { onlyOnce, readName } from "../argument-parsers.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { isStandardInput, readStandardInput } from "../input.ts";
 import { repeatedFieldIn } from "../../lib/repeated-fields.ts";
+import { prepareQuickExit } from "../quick-exit.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "../session.ts";
 
 interface TxnFlags extends CommonOptions {
@@ -55,6 +56,7 @@ export function addTxnCommand(program: Command): void {
       const bytes = hasDataOnStdin ? await readStandardInput() : readFileBytes(file, source);
       const body = toUtf8(bytes, source);
       await withSession({ ...flags, hasDataOnStdin }, "write", (session) => {
+        prepareQuickExit();
         return txn(session, body, flags);
       });
     });

@@ -8,6 +8,7 @@ import { backoffMs, pause } from "../../client/retries.ts";
 import { UNIT_MS } from "../../lib/parse.ts";
 import { durationParser, formatExactDuration, keyArgument } from "../argument-parsers.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
+import { prepareQuickExit } from "../quick-exit.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "../session.ts";
 
 interface WaitFlags extends CommonOptions {
@@ -54,7 +55,10 @@ export function addWaitCommand(program: Command): void {
     .addHelpText("after", NOTES)
     .action((key: string, value: string | undefined, flags: WaitFlags) => {
       const condition = conditionOf(key, value, flags);
-      return withSession(flags, "read", (session) => wait(session, condition, flags));
+      return withSession(flags, "read", (session) => {
+        prepareQuickExit();
+        return wait(session, condition, flags);
+      });
     });
 }
 
