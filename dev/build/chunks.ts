@@ -1,10 +1,13 @@
-/** Groups the modules of a start into a few files, because Node.js pays for each file it loads. */
+/**
+ * Groups the modules of a start into a few files, because Node.js pays for each file it loads. A
+ * node's modules are divided into layers, so that a command loads only the layers that it uses.
+ */
 import { join } from "node:path";
 import type { ChunkingContext, CodeSplittingGroup } from "rolldown";
 
 const LAUNCH = ["client/nodejs-version", "server/process/launch", "server/process/compile-cache"];
-/** What every command loads, and the small modules that the most frequent commands share. */
-const PROGRAM = ["main", "cli/at-option", "cli/conditions", "cli/quick-exit"];
+/** What every command loads, and small modules that would otherwise need a file or a layer. */
+const PROGRAM = ["main", "cli/at-option", "cli/conditions", "client/linked-controller"];
 const SETTINGS = ["cli/commands/serve", "cli/commands/etcd"];
 const SERVE = [
   "server/insecure-ports",
@@ -14,7 +17,8 @@ const SERVE = [
   "server/serve",
 ];
 
-type Chunks = readonly (readonly [name: string, modules: ReadonlySet<string>])[];
+type Modules = ReadonlySet<string>;
+type Chunks = readonly (readonly [name: string, modules: Modules])[];
 
 /** Rolldown divides the modules that are in none of these chunks by their importers. */
 export function startChunks(root: string): CodeSplittingGroup {
@@ -32,29 +36,42 @@ export function startChunks(root: string): CodeSplittingGroup {
 /** A module belongs to the first chunk that lists it, so each chunk imports only earlier ones. */
 function planChunks(root: string, context: ChunkingContext): Chunks {
   const idOf = (name: string): string => join(root, "src", `${name}.ts`);
-  const withImports = (roots: readonly string[]): Set<string> => {
-    const ids = new Set(roots);
-    for (const id of ids) context.getModuleInfo(id)?.importedIds.forEach((each) => ids.add(each));
-    return ids;
-  };
-  const loadedBy = (names: readonly string[]): Set<string> => withImports(names.map(idOf));
-  const commands = context.getModuleInfo(idOf("cli/command-table"))?.dynamicallyImportedIds ?? [];
-  const withoutSettings = commands.filter((id) => {
-    return !withImports([id]).has(idOf("server/config/config"));
-  });
+  const loadedBy = (names: readonly string[]): Modules => withImports(context, names.map(idOf));
   const node = loadedBy([...SETTINGS, ...SERVE]);
-  const alsoInNode = (ids: Set<string>): Set<string> => {
-    return new Set([...ids].filter((id) => node.has(id)));
-  };
+  const inNode = (ids: Iterable<string>): Modules => new Set([...ids].filter((id) => node.has(id)));
   const client = loadedBy(["client/index"]);
+  const parts = lazyParts(context, idOf("main"), new Set(SERVE.map(idOf)));
+  const partsWithout = (...names: readonly string[]): string[] =>
+    parts.filter((ids) => !names.some((name) => ids.has(idOf(name)))).flatMap((ids) => [...ids]);
   return [
     ["nodejs-version", loadedBy(LAUNCH.slice(0, 1))],
     ["launch", loadedBy(LAUNCH)],
     ["program", loadedBy(PROGRAM)],
-    ["node-and-client", alsoInNode(client)],
-    ["node-and-commands", alsoInNode(withImports(withoutSettings))],
+    ["undici", inNode(client)],
     ["client", client],
+    ["basics", inNode(partsWithout("server/config/settings", "core/kv/store"))],
+    ["state", inNode(partsWithout("server/config/settings"))],
     ["settings", loadedBy(SETTINGS)],
+    ["offline", inNode(partsWithout())],
     ["serve", node],
   ];
+}
+
+/** The modules that each `import()` below `start` loads, except the imports of `skipped`. */
+function lazyParts(context: ChunkingContext, start: string, skipped: Modules): Modules[] {
+  const entries = new Set([start]);
+  const parts: Modules[] = [];
+  for (const entry of entries) {
+    const part = withImports(context, [entry]);
+    parts.push(part);
+    const next = [...part].flatMap((id) => context.getModuleInfo(id)?.dynamicallyImportedIds ?? []);
+    for (const id of next) if (!skipped.has(id)) entries.add(id);
+  }
+  return parts;
+}
+
+function withImports(context: ChunkingContext, roots: readonly string[]): Modules {
+  const ids = new Set(roots);
+  for (const id of ids) context.getModuleInfo(id)?.importedIds.forEach((each) => ids.add(each));
+  return ids;
 }

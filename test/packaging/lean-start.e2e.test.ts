@@ -47,24 +47,21 @@ function loadsIn(list: string) {
 async function startCluster() {
   const cli = await CliFixture.start({ size: 1 });
   onTestFinished(() => cli.end());
+  const argsOf = (line: string) => [...line.split(" "), "-e", cli.endpoints, "--timeout", "60s"];
   const run = async (command: string, env: Record<string, string>) => {
-    const args = [...command.split(" "), "-e", cli.endpoints, "--timeout", "60s"];
-    const { code, stderr } = await new CliProcess(args, { env }).ended;
+    const { code, stderr } = await new CliProcess(argsOf(command), { env }).ended;
     expect(code, `${command}: ${stderr}`).toBe(0);
     return stderr;
   };
-  const loadsOf = async (command: string) => {
-    const list = join(temporaryFolder(), "loaded");
-    await run(command, recordingLoads(list));
-    return loadsIn(list);
-  };
+  const loadsOf = (command: string) => loadsOfCommand(argsOf(command));
   return { run, loadsOf };
 }
 
-async function loadsOfHelp(words: readonly string[], env: Record<string, string> = {}) {
+async function loadsOfCommand(words: readonly string[], env: Record<string, string> = {}) {
   const list = join(temporaryFolder(), "loaded");
   const given = { env: { ...env, ...recordingLoads(list) } };
-  expect((await new CliProcess([...words, "--help"], given).ended).code).toBe(0);
+  const { code, stderr } = await new CliProcess(words, given).ended;
+  expect(code, `${words.join(" ")}: ${stderr}`).toBe(0);
   return loadsIn(list);
 }
 
@@ -73,7 +70,7 @@ test("each command loads its own module, and none of the server's code", async (
   const describesAll = ["completion", "complete", "man"];
   const names = (await createProgram()).commands.map((command) => command.name());
   for (const name of names.filter((each) => ![...ofNode, ...describesAll].includes(each))) {
-    const { commands, isLoaded } = await loadsOfHelp([name]);
+    const { commands, isLoaded } = await loadsOfCommand([name, "--help"]);
     expect.soft(commands, name).toHaveLength(1);
     expect.soft(["fastify/", "zod/"].filter(isLoaded), name).toEqual([]);
   }
@@ -81,8 +78,8 @@ test("each command loads its own module, and none of the server's code", async (
 
 test("global options and usual variables do not make a command load the others", async () => {
   const env = { QUORATE_TIMEOUT: "9s", QUORATE_KEY: "a", XDG_STATE_HOME: "/", ETCD_QUOTA: "1" };
-  const words = ["-e", "list", "-ojson", "--timeout=1s", "get"];
-  expect((await loadsOfHelp(words, env)).commands).toEqual(["key"]);
+  const words = ["-e", "list", "-ojson", "--timeout=1s", "get", "--help"];
+  expect((await loadsOfCommand(words, env)).commands).toEqual(["key"]);
 });
 
 test("commands load the diff code only with --diff", async () => {
@@ -106,13 +103,28 @@ test("commands load the packages for tables and import files only if they use th
   expect(await packagesOf("import json /dev/null")).toEqual(["jsonc-parser/", "split2/"]);
 });
 
-test("client commands that read no backup load none of the server's code", async () => {
+test("client commands do not load the server's listeners", async () => {
   const { loadsOf } = await startCluster();
   const simple = ["put app/key value", "get app/key", "member list"];
   const usingGateway = ["history app/key --diff", "export", `pull app/ ${temporaryFolder()}`];
-  for (const command of [...simple, ...usingGateway]) {
+  const usingState = [`backup ${temporaryFolder()}/backup`, "undo app/key --to 1 --dry-run"];
+  for (const command of [...simple, ...usingGateway, ...usingState]) {
     const { isLoaded } = await loadsOf(command);
     expect.soft(["undici/", "fastify/"].map(isLoaded), command).toEqual([true, false]);
+  }
+});
+
+test("commands that work on files load neither the client nor the listeners", async () => {
+  const { run } = await startCluster();
+  const folder = temporaryFolder();
+  await run(`backup ${folder}/backup`, {});
+  for (const command of [
+    `inspect ${folder}/backup`,
+    `restore ${folder}/backup --data-dir ${folder}/data`,
+    `certs create alice --dir ${folder}/certs`,
+  ]) {
+    const { isLoaded } = await loadsOfCommand(command.split(" "));
+    expect.soft(["undici/", "fastify/"].filter(isLoaded), command).toEqual([]);
   }
 });
 
@@ -124,6 +136,7 @@ test("no command invalidates the compile cache that it shares with a node", asyn
     await new CliProcess(command.split(" "), { env }).ended;
   }
   const simple = ["put key value", "get key", "increment count", "del count"];
+  simple.push("list", "status", "member list", "lease list", "wait key");
   for (const command of [...simple, "history key", "export", "undo key --to 1 --dry-run"]) {
     const stderr = await run(command, env);
     expect(stderr).toContain("was accepted");
