@@ -16,6 +16,10 @@ test("the top of the README has the commands to run and test the project", () =>
   expect(firstScreen).toMatch(/^make test /m);
 });
 
+test("the page of recipes has at most 1,500 words", () => {
+  expect(textOf("docs/RECIPES.md").trim().split(/\s+/).length).toBeLessThanOrEqual(1_500);
+});
+
 test("every make target and npm script that a page names exists", () => {
   const targets = new Set(named(/(?:`|^|\$ )make ([a-z][a-z0-9-]*)/gm));
   expect(targets.size).toBeGreaterThan(5);

@@ -1,0 +1,225 @@
+/** Every recipe of docs/RECIPES.md does its task, also in the failures that the page names. */
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { QuorateClient } from "../../src/client/index.ts";
+import { LONG_TIMEOUT, urlsOf } from "../client/fixtures.ts";
+import { Cluster } from "../support/cluster.ts";
+import { cleanEnv, PROGRAM } from "../support/node-process.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
+import { eventually, until } from "../support/until.ts";
+import { blocksOf, sectionOf, textOf } from "./manual.ts";
+import { Shell } from "./shell.ts";
+
+const hasJq = spawnSync("jq", ["--version"]).status === 0;
+const page = textOf("docs/RECIPES.md");
+const commandsOf = (title: string) => blocksOf(sectionOf(page, title), "sh");
+
+let cluster: Cluster;
+let client: QuorateClient;
+beforeAll(async () => {
+  cluster = await Cluster.start({ stopped: true });
+  mkdirSync(join(cluster.folder, "audit"));
+  for (const member of cluster.members) {
+    member.start({ "audit-log": join(cluster.folder, "audit", member.name) });
+  }
+  await cluster.ready();
+  client = new QuorateClient({ ...LONG_TIMEOUT, endpoints: urlsOf(cluster) });
+});
+afterAll(async () => {
+  await client.close();
+  await cluster[Symbol.asyncDispose]();
+});
+
+/** Starts a TypeScript recipe as a program. `functions` are those that the reader must write. */
+function start(title: string, functions = "") {
+  const [beginning] = blocksOf(page, "ts");
+  const code = [beginning, ...blocksOf(sectionOf(page, title), "ts"), functions]
+    .join("\n")
+    .replace('"quorate-client"', JSON.stringify(import.meta.resolve("../../src/client/index.ts")))
+    .replace("new QuorateClient({", `$& timeoutMs: ${LONG_TIMEOUT.timeoutMs},`)
+    .replace(/http:\/\/127\.0\.0\.1:400(\d)/g, (_, n) => cluster.member(`n${n}`).url);
+  const file = join(temporaryFolder(), "recipe.mts");
+  writeFileSync(file, code);
+  const child = spawn(process.execPath, [file], { env: cleanEnv() });
+  let output = "";
+  for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (output += text));
+  const ended = once(child, "close").then(([code]) => ({ code, output: output.trim() }));
+  onTestFinished(async () => {
+    child.kill("SIGKILL");
+    await ended;
+  });
+  return { child, ended, output: () => output };
+}
+
+/** A shell with `quorate`, in a folder whose `./server` prints its settings. */
+function openShell(): Shell {
+  const script = (name: string, line: string) =>
+    writeFileSync(join(cluster.folder, name), `#!/bin/sh\n${line}\n`, { mode: 0o755 });
+  script("quorate", `exec '${process.execPath}' '${PROGRAM}' "$@"`);
+  script("server", 'echo "started: $DB_URL $LOG_LEVEL"');
+  return new Shell(cluster.folder, {
+    ...cleanEnv(),
+    PATH: `${cluster.folder}:${process.env.PATH}`,
+    QUORATE_ENDPOINTS: urlsOf(cluster).join(),
+    QUORATE_TIMEOUT: "30s",
+  });
+}
+
+async function valuesOf(prefix: string) {
+  const { items } = await client.list({ prefix });
+  return Object.fromEntries(items.map(({ key, value }) => [key, value]));
+}
+
+test("concurrent updates of a value all take effect", async () => {
+  const runs = [1, 2, 3].map(() => start("Update a value safely").ended);
+  expect(await Promise.all(runs)).toEqual(Array(3).fill({ code: 0, output: "" }));
+  expect(await client.getJson("shop/tags")).toEqual(["sale", "sale", "sale"]);
+});
+
+test("only one of several clients claims a name", async () => {
+  const runs = await Promise.all([1, 2, 3].map(() => start("Claim a unique name").ended));
+  expect(runs.map(({ output }) => output).sort()).toEqual(["claimed", "taken", "taken"]);
+});
+
+test("a worker skips a locked job, and takes it after its worker has crashed", async () => {
+  const title = "Take a job from a queue";
+  const work = "async function work(job) { console.log(job); }";
+  await client.put("jobs/0001", "first");
+  await client.put("jobs/0002", "second");
+  const hanging = start(title, "async function work(job) { console.log(job); await sleep(1e6); }");
+  await until("the first job is taken", () => hanging.output().includes("first"));
+  expect(await start(title, work).ended).toEqual({ code: 0, output: "second" });
+
+  hanging.child.kill("SIGKILL");
+  await until("the lock expires", async () => (await client.count({ prefix: "locks/jobs" })) === 0);
+  expect(await start(title, work).ended).toEqual({ code: 0, output: "first" });
+  expect(await valuesOf("jobs/")).toEqual({});
+});
+
+test("a server starts only when the key has the value", async () => {
+  const [command] = commandsOf("Wait for a key");
+  await using shell = openShell();
+  await client.put("db/schema", "6");
+  const late = await shell.type(command.replace("10m", "1s"));
+  expect(late).toEqual({ code: 1, output: expect.not.stringContaining("started") });
+  const waiting = shell.type(command);
+  await client.put("db/schema", "7");
+  expect(await waiting).toEqual({ code: 0, output: expect.stringContaining("started") });
+});
+
+test("an instance registers again after its lease has ended, and leaves on SIGTERM", async () => {
+  const { child, ended } = start("Stay registered");
+  const registration = () => client.get("services/web/10.0.0.7:8080");
+  const { lease } = await until("the instance registers", registration);
+  await (await client.leases.find(lease)).revoke();
+  expect((await until("the instance registers again", registration)).lease).not.toBe(lease);
+  child.kill("SIGTERM");
+  expect((await ended).code).toBe(0);
+  expect(await registration()).toBeNull();
+});
+
+test("a deposed leader stops writing, and leads again later", async () => {
+  const { child } = start("Stay the leader");
+  const author = async () => (await client.get("report/author"))?.value;
+  const leads = async () => (await author()) === `process ${child.pid}`;
+  await until("the instance leads", leads);
+
+  const campaign = client.election("report").campaign("rival");
+  const { items } = await until("the rival waits", async () => {
+    const queue = await client.list({ prefix: "locks/report/" });
+    return queue.items.length === 2 && queue;
+  });
+  await client.delete(items.toSorted((a, b) => a.createRevision - b.createRevision)[0].key);
+  const rival = await campaign;
+  await client.put("report/author", "rival");
+  await until("the instance campaigns again", async () => {
+    return (await client.count({ prefix: "locks/report/" })) === 2;
+  });
+  expect(await author()).toBe("rival");
+  await rival.resign();
+  await until("the instance leads again", leads);
+});
+
+test("a program gets the exact values as variables, and does not start without one", async () => {
+  const [command] = commandsOf("Pass keys to a program as variables");
+  await using shell = openShell();
+  await client.put("app/db-url", "$(echo run) 'a  b'");
+  const missing = await shell.type(command);
+  expect(missing).toEqual({ code: 1, output: expect.not.stringContaining("started") });
+  await client.put("app/log-level", "debug");
+  const output = "started: $(echo run) 'a  b' debug";
+  expect(await shell.type(command)).toEqual({ code: 0, output });
+});
+
+test("a configuration is previewed, promoted and rolled back", async () => {
+  const [preview, promote, rollBack] = commandsOf("Promote and roll back a configuration");
+  await using shell = openShell();
+  const earlier = { "prod/color": "blue", "prod/old": "x" };
+  for (const [key, value] of Object.entries(earlier)) await client.put(key, value);
+  await client.put("staging/color", "green");
+  expect((await shell.type(preview)).output).toContain("-blue\n+green");
+  expect(await valuesOf("prod/")).toEqual(earlier);
+  await shell.type(promote);
+  expect(await valuesOf("prod/")).toEqual({ "prod/color": "green" });
+  // This shell has no terminal at which to confirm.
+  await shell.type(`${rollBack} --yes`);
+  expect(await valuesOf("prod/")).toEqual(earlier);
+});
+
+test.skipIf(!hasJq)("the audit log names the client of a put, and of a prefix delete", async () => {
+  const [command] = commandsOf("Find who changed a key");
+  await using shell = openShell();
+  const finds = (line: object) =>
+    eventually(async () => {
+      const { output } = await shell.type(command);
+      expect(JSON.parse(output)).toMatchObject({ client: "127.0.0.1", ...line });
+    });
+  await client.put("app/color", "blue");
+  await client.get("app/color");
+  await finds({ action: "put", key: "app/color" });
+  await client.deletePrefix("app/");
+  await finds({ action: "delete", key: "app/" });
+});
+
+/** Runs the loop with an `ssh` that asks this test for the restart. Returns what it restarted. */
+async function restartInTurn(shell: Shell) {
+  const loop = commandsOf("Restart all nodes in turn")[0]
+    .replace("$host:4001", "$host")
+    .replace(/10\.0\.0\.(\d)/g, (_, n) => new URL(cluster.member(`n${n}`).url).host);
+  const request = join(cluster.folder, "restart");
+  await shell.type(
+    'ssh() { echo "$1" >new; mv new restart; while [ -e restart ]; do sleep 0.1; done; }',
+  );
+  const restarted = [];
+  let result = null;
+  const running = shell.type(loop).then((ended) => (result = ended));
+  while ((await until("the loop acts", () => result ?? existsSync(request))) === true) {
+    const url = `http://${readFileSync(request, "utf8").trim()}`;
+    const member = cluster.members.find((each) => each.url === url);
+    for (const each of cluster.members) expect(await each.isReady(), each.name).toBe(true);
+    await member.stop();
+    member.start();
+    restarted.push(member.name);
+    rmSync(request);
+  }
+  return { restarted, output: (await running).output };
+}
+
+test.skipIf(!hasJq)("all nodes restart in turn, but none while a member is down", async () => {
+  await using shell = openShell();
+  const complete = { restarted: ["n1", "n2", "n3"], output: "ok\nok\nok" };
+  expect(await restartInTurn(shell)).toEqual(complete);
+
+  await cluster.member("n3").stop();
+  await eventually(async () => {
+    const { output } = await shell.type("quorate member list --output json | jq .keeps_up");
+    expect(output).toBe("true\ntrue\nfalse");
+  });
+  // One attempt instead of sixty.
+  await shell.type("seq() { echo 1; }");
+  const stopped = { restarted: [], output: expect.stringMatching(/^stopped at /) };
+  expect(await restartInTurn(shell)).toEqual(stopped);
+});
