@@ -2,6 +2,10 @@
  * Makes a prefix as it was: compares two ordered streams of keys, and writes the differences in
  * conditional transactions. The command line and the console share this file. Keys and values are
  * byte strings, with one character per byte.
+ *
+ * An undo runs in the client, so the server needs neither a permission for it nor a log entry of
+ * unbounded size, and the earlier state can come from a backup. It skips the keys of locks, because
+ * a delete would free a held lock, and a put would block a released one.
  */
 
 /** Sends a request, and resolves to its JSON. Errors have `code` and `status`. */

@@ -1,5 +1,5 @@
 /**
- * Runs the recurring work of a node (docs/ARCHITECTURE.md#jobs), and stops it at shutdown.
+ * Runs the recurring work of a node, and stops it at shutdown.
  *
  * Waking an idle process costs more than most jobs do. So a job that is due waits for Raft's next
  * tick, which calls `runDue`. The timer here fires only if no tick comes in time.

@@ -1,6 +1,6 @@
 /**
  * Divides the files of a location into timelines, and finds out which one continues which. It reads
- * only names, so it needs no secret key. See docs/DESIGN-NOTES.md#timelines.
+ * only names, so it needs no secret key. See docs/BACKUPS.md#timelines.
  *
  * Two checks detect a rollback of all volumes:
  * - A node checks that it has committed the archive's last entry. Its log may no longer reach back
@@ -10,6 +10,11 @@
  * A restored cluster has an origin: a file that names its parent, the timeline that it was restored
  * from. The restore saves the origin in the data directory, and the node later copies it to the
  * location. So a restore needs no write access, and a rehearsal leaves no trace.
+ *
+ * The origin also has the parent's last position. If the parent grows beyond it, both clusters have
+ * kept running. The files cannot show which one is the real one, so a restore refuses to choose.
+ *
+ * A rollback goes undetected if it has lost only unarchived writes, or about a second at a gap.
  */
 import { must } from "../../lib/assert.ts";
 import { formatTime } from "../../lib/time.nodejs.ts";

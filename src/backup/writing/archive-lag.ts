@@ -4,6 +4,9 @@
  *
  * It assumes that its peers share its location. That affects only the reported lag, because entries
  * are released by the node's own listing.
+ *
+ * The reported lag is never too low by more than one `--backup-log-every` interval. After a gap has
+ * been reported, it covers only the writes after that gap.
  */
 import { comparePoints } from "../layout/archive-format.ts";
 import type { ArchiveQueue } from "./archive-queue.ts";

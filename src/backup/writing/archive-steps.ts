@@ -3,6 +3,9 @@
  * of the location, and its rank decides how long it waits for the others. No lock is needed:
  * committed entries are equal on all nodes, so two writers only produce files that overlap. See
  * docs/DESIGN-NOTES.md#the-log-archive.
+ *
+ * With `--backup-recipient`, nodes cannot decrypt the files, so they use only names and sizes. They
+ * order files by the log positions in the names, because dates can come from wrong clocks.
  */
 import type { NodeId } from "../../core/raft/types.ts";
 import type { Point } from "../layout/archive-format.ts";

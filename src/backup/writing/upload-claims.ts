@@ -1,7 +1,7 @@
 /**
  * Keeps members from uploading the same parts at once. A listing shows no running upload, so the
  * uploader announces a claim in its status report. Claims only save bandwidth: the archive stays
- * correct if one is lost or ignored. See docs/DESIGN-NOTES.md#claims.
+ * correct if one is lost or ignored. A claim expires if its upload hangs.
  *
  * A member ignores the claims of those that it has replaced, until one of them keeps up with it.
  * Full backups have no claim. A member that sees an unfinished one only waits longer before it

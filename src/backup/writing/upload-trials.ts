@@ -2,7 +2,6 @@
  * Finds out whether this node could archive faster than the peers whose claims it waits for. Their
  * progress cannot tell, because all members may share a slow link. So a node that has waited for a
  * while uploads a small part beside them, a *trial*, and compares its speed with their progress.
- * See docs/DESIGN-NOTES.md#claims.
  *
  * A takeover needs nothing from the holder, which may hang or run an earlier release. On a shared
  * link, a trial is no faster than the holder. A link that recovers is noticed only at that member's

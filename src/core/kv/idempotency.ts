@@ -1,6 +1,9 @@
 /**
  * Caches the responses to commands with an idempotency key, so that retries are safe. The cache is
  * part of the replicated state, and entries expire by cluster time.
+ *
+ * A full cache refuses new keys, because an early eviction would silently apply a retry twice. It
+ * omits the values that a write has read, so that large values cannot fill it.
  */
 import { assert } from "../../lib/assert.ts";
 import { ByteReader, byteStringToBytes, byteString, ByteWriter } from "../../lib/bytes.ts";

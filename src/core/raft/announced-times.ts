@@ -4,6 +4,9 @@
  *
  * A time continues only the log of its own term. Another leader's clock may be ahead of the one
  * that stamped those entries, and their leases would then end early.
+ *
+ * Heartbeats and votes carry these times, so that a new leader does not lose the time since its
+ * last entry. While leases or tokens exist, the leader also logs the time once a minute.
  */
 import type { RaftLog } from "./log.ts";
 import type { ClusterTime, Term } from "./types.ts";

@@ -9,6 +9,9 @@
  *
  * The leader does not wait for the follower's acknowledgement, which a distant or slow follower
  * sends long after the others have committed the entry.
+ *
+ * That is safe, because the notification is then an append without entries, which goes through
+ * Raft's usual log check.
  */
 import { must } from "../../lib/assert.ts";
 import type { Millis } from "../../lib/clock.ts";

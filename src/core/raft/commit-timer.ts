@@ -4,6 +4,10 @@
  * long the node has seen no progress, which reveals a stalled leader (takeover.ts).
  *
  * Leadership transfers get the same allowance as writes.
+ *
+ * A disk *lags* if a write takes much longer than a commit, and entries are committed without it. A
+ * disk *hangs* if it completes no write for two election timeouts, while it lags or has not saved
+ * the leader's term. If all disks are equally slow, none lags, and the cluster keeps its leader.
  */
 import type { Millis } from "../../lib/clock.ts";
 import type { RaftLog } from "./log.ts";

@@ -1,5 +1,5 @@
 /**
- * Linearizable reads at a follower in one round trip (docs/DESIGN-NOTES.md#reads-at-a-follower).
+ * Linearizable reads at a follower in one round trip.
  *
  * A request for a read index leaves after its reads have arrived, and carries the follower's term.
  * For those reads, it proves as much as a heartbeat response. It proves nothing else, because it
@@ -17,6 +17,9 @@
  * are committed on arrival, so a read waits for neither a timer nor the follower's disk. A read
  * probe can pass while the leader cannot connect to the follower, but the follower still notices
  * the silence.
+ *
+ * This is safe without any clock. A newer leader needs the vote of one of the two nodes, and both
+ * were still in this term after the read had arrived.
  */
 import type { Core } from "./core.ts";
 import { memberOf } from "./membership.ts";

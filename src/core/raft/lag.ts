@@ -1,6 +1,6 @@
 /**
  * A member's lag is the age of the oldest committed entry that it lacks. A slow cluster commits
- * late, so only a member that is slower than the quorum has a lag (docs/DESIGN-NOTES.md#lag).
+ * late, so only a member that is slower than the quorum has a lag.
  *
  * The limits for watches and membership changes grow by four times the duration of the last commit
  * or write, up to 20 election timeouts.

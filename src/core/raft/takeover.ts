@@ -1,7 +1,7 @@
 /**
- * Replaces a leader that sends heartbeats but cannot commit, if the other voters could
- * (docs/DESIGN-NOTES.md#stalled-leaders). Only they can know that, because the leader may not reach
- * them all. So a follower polls them with a pre-vote, and then asks the leader for a transfer.
+ * Replaces a leader that sends heartbeats but cannot commit, if the other voters could. Only they
+ * can know that, because the leader may not reach them all. So a follower polls them with a
+ * pre-vote, and then asks the leader for a transfer.
  *
  * 1. A follower is stalled if its disk works, and it has waited for a commit for two election
  *    timeouts plus four of its own writes. A large message that is still arriving from the leader
@@ -15,6 +15,10 @@
  * A follower that waits for a snapshot gets no entries, so it cannot take over. A hung disk may
  * never deliver that snapshot. Once a write of the leader has hung for 21 election timeouts, the
  * quorum check ignores such followers. A leader that needs them then steps down.
+ *
+ * Any two majorities overlap, so a stalled leader is in contact with a member of each majority that
+ * could commit. A takeover is an ordinary transfer, so lease reads stay safe. Only a write reveals
+ * a hung disk, so the leader of an idle cluster is never replaced.
  */
 import type { Core } from "./core.ts";
 import type { MessageOf } from "./message.ts";

@@ -3,6 +3,9 @@
  * the founders' addresses because it is needed before the first election. A cluster recreated at
  * the same addresses has the same founding id. The first leader therefore draws a random id, and
  * writes it to the log. Clients see that id, and peers compare it.
+ *
+ * A node does not compare an uncommitted id, because another leader could replace it. A restored
+ * cluster has no drawn id, and differs from the original cluster by its founding id instead.
  */
 import { decodeCommand } from "../../core/kv/commands/command.ts";
 import type { ClusterIds } from "../../core/kv/format.ts";

@@ -3,8 +3,8 @@
  *
  * A full collection visits every object, and a gigabyte of state has millions. By default, V8
  * starts one after every 64 MB of new byte arrays, and runs a step of up to 10 ms for each further
- * 128 KB. A backup allocates over a gigabyte of byte arrays, which blocked the event loop for 130
- * ms. V8 14.8 counts byte arrays toward the global limit instead. Older versions need a flag for
+ * 128 KB. A backup allocates over a gigabyte of byte arrays, so these steps would block the event
+ * loop. V8 14.8 counts byte arrays toward the global limit instead. Older versions need a flag for
  * that.
  *
  * The compilers keep their thresholds. Optimizing earlier costs a restarted node a quarter more CPU

@@ -1,5 +1,5 @@
 /**
- * Measures for how long this node may have missed committed entries (docs/DESIGN-NOTES.md#lag).
+ * Measures for how long this node may have missed committed entries (src/core/raft/lag.ts).
  * No single measure detects every fault, so the lag is the largest of four.
  */
 import { asCallError } from "../../net/peer/sending/peer-link.ts";

@@ -1,6 +1,6 @@
 /**
  * Decides when this node's lag is so long that its clients must move to another node
- * (docs/DESIGN-NOTES.md#lag). Readiness, watches, waiters and `max_stale` all ask here.
+ * (src/core/raft/lag.ts). Readiness, watches, waiters and `max_stale` all ask here.
  */
 import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import type { Scheduler } from "../../lib/scheduler.ts";

@@ -8,6 +8,8 @@
  *
  * A quota that the cluster has already had with that member is no new setting. Going back to it,
  * as after the member's absence, trims only what the cluster would have trimmed all along.
+ *
+ * Only the leader's memory has that earlier quota. A new leader treats it as a new setting.
  */
 import type { Quota } from "../../core/kv/commands/command.ts";
 import type { KvStore } from "../../core/kv/store.ts";

@@ -1,6 +1,11 @@
 /**
  * Decides whether a working leader hands over, and to whom. All causes share one ranking of the
- * members, so no handover undoes another (docs/DESIGN-NOTES.md#placing-the-leader).
+ * members, so no handover undoes another.
+ *
+ * Each member reports its *handicaps*: a low disk, a lagging disk, or a mark that says how much its
+ * links carried when it was a slow leader. A leader hands over if the members without its handicap
+ * can form a quorum. It cannot measure the links between other members, so it must let one of them
+ * try. The marks keep the leadership from moving forever when all links are slow.
  */
 import { isQuorum } from "../../core/raft/quorum.ts";
 import type { Configuration, NodeId } from "../../core/raft/types.ts";

@@ -1,7 +1,9 @@
 /**
  * Every change since the compaction revision, in order: for watches, compaction and snapshots.
  *
- * The history is trimmed by weight (docs/DESIGN-NOTES.md#history-retention):
+ * The history is trimmed by weight, which is the size of the values that its changes have replaced.
+ * It may weigh the unused part of the quota plus a quarter of the quota. A delete frees as much of
+ * the quota as it adds to the history, so it never trims its own values. In detail:
  * - The record of each deleted key has a weight too, for a limited number of keys of a revision.
  * - Trimming removes a fixed share of the quota beyond the limit. A step in proportion to the
  *   history would take a large delete with it.

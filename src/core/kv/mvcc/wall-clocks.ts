@@ -1,7 +1,7 @@
 /**
  * Converts between wall-clock time and cluster time, which orders the log but stops without a
  * leader. Leaders log their wall clocks (src/service/cluster/wall-clock.ts), and some of those are
- * wrong. See docs/DESIGN-NOTES.md#times-of-revisions.
+ * wrong. Cluster time never runs faster than real time, which reveals them.
  *
  * A clock's offset is its wall time minus the cluster time. Each clock is checked against the next
  * trusted one:
@@ -12,6 +12,9 @@
  * The true offset of a wrong clock lies between those of its neighbors. A requested time is looked
  * up with both bounds, and with the wrong clock's own offset. It is refused if they select
  * different revisions.
+ *
+ * Some errors stay undetected: a wrong clock until it is corrected, a forward jump that is never
+ * corrected, and the difference between the clocks of successive leaders.
  */
 
 /** A wall clock that a leader has logged. It applies until the next one. */
