@@ -1,6 +1,9 @@
 /**
  * Finds the file descriptors that this process has inherited. Node.js marks them as close-on-exec,
  * like its own, so a program gets only those that are passed explicitly. Only Linux lists them.
+ *
+ * If both ends of a pipe are inherited, the parent must keep both open. Otherwise the pipe is
+ * mistaken for one of Node.js, and is not passed on.
  */
 import { lstatSync, readdirSync, readlinkSync, statSync } from "node:fs";
 import { unlessRefused } from "../../lib/system.nodejs.ts";

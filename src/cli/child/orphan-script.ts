@@ -2,6 +2,9 @@
  * The shell code with which the witness ends the processes of a program after this process has
  * died. It selects processes by the rules of `ProcessTree`. A shell needs no time to start, and
  * little memory after the kernel has run out of it.
+ *
+ * A process can still outlive the lock if it belongs to another user, or if `/bin/sh` is missing or
+ * is killed too. Outside Linux, so can a process that has replaced its environment.
  */
 import type { TreeMembers } from "./process-tree.ts";
 

@@ -3,6 +3,9 @@
  *
  * Node.js can create a process group only in a new session, which has no terminal. So processes are
  * found by their parents, and orphans by an ID in their environment.
+ *
+ * An orphan that has replaced its environment is not found. A process of another user is awaited,
+ * even if it cannot be signaled.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";

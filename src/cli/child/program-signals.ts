@@ -2,6 +2,9 @@
  * Receives the signals for a program, and finds out whether they were sent to the whole process
  * group, as by a terminal, systemd or `timeout`. A signal does not tell, so a shell in the group is
  * a witness. That shell also outlives this process if it is killed, and can then end the program.
+ *
+ * Repetitions of a signal within `SPREAD_MS` count as one. A process can get a signal twice if
+ * `/bin/sh` is missing, or if systemd stops a process that has left the group.
  */
 import { spawn } from "node:child_process";
 import { constants } from "node:os";

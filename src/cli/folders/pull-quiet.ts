@@ -1,6 +1,9 @@
 /**
  * The wait of `pull --watch` before it deletes files. A change of several steps, such as a large
  * undo, can lack keys that its last step has. Their files would return without mode and owner.
+ *
+ * The wait does not make such a change atomic. The program can still run after a step that deletes
+ * nothing, and files are deleted if the change pauses, fails or outlasts the longest wait.
  */
 
 /** Longer than the pause between two steps. */

@@ -1,4 +1,10 @@
-/** Compares two values by lines, with a limit on the work and on the size of the result. */
+/**
+ * Compares two values by lines, with a limit on the work and on the size of the result.
+ *
+ * JSON is reformatted if it is on one line or its indentation has changed, without rounding
+ * numbers. The search for shared lines is limited in lines and in time, and very large JSON is
+ * compared as text.
+ */
 import { diffArrays } from "diff";
 import { comparedTexts, mapPair, type Pair } from "./compared-texts.ts";
 

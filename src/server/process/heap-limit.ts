@@ -4,6 +4,9 @@
  * All can only be set at startup, and V8's default limit is at most 4 GiB. The process therefore
  * re-executes itself with `execve`, which keeps its pid, arguments and standard streams. This file
  * imports little, because everything loaded before the `execve` is loaded twice.
+ *
+ * It also cannot re-execute itself if an argument or a variable contains `/dev/fd/`, and may be
+ * unable to if its executable has capabilities from `setcap`.
  */
 import { accessSync, constants } from "node:fs";
 import { totalmem } from "node:os";

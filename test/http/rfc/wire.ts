@@ -1,7 +1,23 @@
 /**
  * Sends requests exactly as they are written, and checks the rules for every response.
  *
- * `docs/API.md` lists the deviations and their reasons.
+ * `docs/API.md` lists the deviations that clients meet. These are the others, with their reasons:
+ * - 9112 §9.8: A dropped connection gets no TLS closure alert, so that a client that does not read
+ *   cannot delay the closing.
+ * - 9112 §3.2: A `Host` that is malformed, or repeated with the same value, is accepted, because
+ *   some proxies send one. The host check reads `Host` even with an absolute URL.
+ * - 9110 §9.3.2: The error for an unparsable `HEAD` has a body, because its method is unknown.
+ * - 9110 §7.4: The scheme of an absolute URL is ignored, because a proxy may have terminated TLS.
+ * - 9110 §5.6.4: A `charset` with a backslash escape gets 415. No supported charset needs one.
+ * - 9110 §14.4: `POST` refuses a partial `Content-Range`, because it stores a whole value.
+ *
+ * The reasons for those of the manual:
+ * - A half-closed connection looks like a disconnect, which must end a watch or a wait.
+ * - A client would take a 400 behind pending requests for the response to an earlier write.
+ * - An ETag identifies a revision, not a representation. A condition compares one revision of one
+ *   key, and fails in the same way for reads and writes.
+ * - Node.js has one limit for the URL and the headers, and gives the data after an `Upgrade` to the
+ *   new protocol.
  */
 import { once } from "node:events";
 import { buffer } from "node:stream/consumers";
