@@ -18,7 +18,6 @@ export const GENERATORS: Readonly<Record<string, () => string | Promise<string>>
   metrics,
   "example-go": () => exampleBlock("go/main.go", "go"),
   "example-python": () => exampleBlock("python/register.py", "python"),
-  "example-typescript": () => exampleBlock("leader-election.ts", "ts"),
 };
 
 const START = /<!--generated:(.*?)-->/;

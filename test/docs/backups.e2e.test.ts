@@ -10,7 +10,7 @@ import { temporaryDirectory } from "../support/cluster.ts";
 import { cleanEnv, PROGRAM } from "../support/node-process.ts";
 import { freePorts } from "../support/ports.ts";
 import { eventually, until } from "../support/until.ts";
-import { stepsOf, textOf } from "./manual.ts";
+import { sectionOf, stepsOf, textOf } from "./manual.ts";
 
 const hasAge = spawnSync("age-keygen", ["--version"]).status === 0;
 const page = textOf("docs/BACKUPS.md");
@@ -20,8 +20,7 @@ function masked(text: string): string {
   return text
     .replace(/ +/g, " ")
     .replace(/age1\w+|\b[0-9a-f]{16}\b|\d{4}-?\d\d-?\d\dT[\d:.]+Z|\d+ (B|bytes)\b/g, "*")
-    .replace(/:\d+ (n1 leader n1)( \d+){3}/, " $1")
-    .replace(/revision \d{10,}/, "revision after a restore");
+    .replace(/:\d+ (n1 leader n1)( \d+){3}/, " $1");
 }
 
 /** A shell in an empty directory, whose `quorate` uses free ports and prints text. */
@@ -70,7 +69,10 @@ test.skipIf(!hasAge)("the guide backs up, checks and restores to a second", asyn
   let node: Awaited<ReturnType<typeof serve>>;
   let noted = { shown: "", actual: "" };
   const ran = [];
-  for (const [, language, block] of page.matchAll(/^```(sh|console)\n(.*?)\n```$/gms)) {
+  // The single backup comes first on the page, but needs the node and the keys of the trial.
+  const titles = ["Scheduled backups", "Check the backups", "Back up to a file", "Restore"];
+  const trial = titles.map((title) => sectionOf(page, title)).join("");
+  for (const [, language, block] of trial.matchAll(/^```(sh|console)\n(.*?)\n```$/gms)) {
     if (language === "sh") {
       node = await serve(block, shell);
       expect(local(page)).toContain(`INFO: ${masked(node.line)}`);

@@ -1,4 +1,9 @@
-/** The names and contents of the files of a log archive: see docs/STORAGE.md#log-archive. */
+/**
+ * The names and contents of the files of a log archive: see docs/STORAGE.md#log-archive.
+ *
+ * A label is written before its backup, and a seal after it. A start is written before the label of
+ * the first backup of its generation.
+ */
 import { bytesOfHex, hexOf, MalformedError, NewerFormatError } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/crc32c.ts";
 import { BTree } from "../../core/kv/mvcc/tree.ts";

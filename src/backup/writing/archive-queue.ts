@@ -1,6 +1,10 @@
 /**
  * The applied entries that are not archived yet. The log on disk keeps them while it has room, and
  * the newest are also in memory. See docs/DESIGN-NOTES.md#the-log-archive.
+ *
+ * On disk, this backlog is limited by the disk's size, by its spare space and by the number of
+ * segments. It is also dropped when a snapshot arrives from the leader, or if its files are
+ * damaged.
  */
 import type { KvStore } from "../../core/kv/store.ts";
 import type { Entry } from "../../core/raft/entry.ts";

@@ -1,4 +1,9 @@
-/** Reads what is left of a damaged data directory, without changing it. */
+/**
+ * Reads what is left of a damaged data directory, without changing it.
+ *
+ * Damaged bytes between entries with consecutive indexes are skipped, unless a new leader may have
+ * replaced earlier entries at that position.
+ */
 import type { Entry } from "../raft/entry.ts";
 import type { Entries } from "../raft/entry-list.ts";
 import { asTerm, type Position, ZERO_POSITION } from "../raft/types.ts";

@@ -1,4 +1,9 @@
-/** Self-signed certificates for `--auto-tls`. They provide encryption, but no authentication. */
+/**
+ * Self-signed certificates for `--auto-tls`. They provide encryption, but no authentication.
+ *
+ * A replaced certificate and its key stay as `old-*`, so that they can be put back if a wrong clock
+ * has caused the replacement.
+ */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { existsSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";

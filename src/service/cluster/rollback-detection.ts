@@ -2,6 +2,15 @@
  * Detects that the data directory was replaced by an older copy in which this node is the only
  * voter. Such a node acknowledges writes alone, and may know no peer that could reject it. So it
  * relies on evidence in incoming peer requests: docs/DESIGN-NOTES.md#older-copies.
+ *
+ * In any cluster, a rollback can go undetected in these cases:
+ * - The copy is from after the last start, or from a running virtual machine. Only the leader that
+ *   has received the later acknowledgements can then notice.
+ * - The members with newer data are down, or have crashed before they saved the last start.
+ * - The node was started from the copy more than once without reaching a peer.
+ * - `identity.json` was replaced by a copy from before a recovery or a restore.
+ * - The only voter has crashed, and only its newest segment was replaced.
+ * - The cluster has one node, or a majority was rolled back.
  */
 import { isOlderCopy } from "../../core/driver/identity.ts";
 import { isRecovering } from "../../core/raft/recovering.ts";
