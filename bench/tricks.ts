@@ -2,15 +2,13 @@
  * Measures what the tricks of garbage collection gain, by building the program without each:
  * `node bench/tricks.ts MODE [ROUNDS]`. All times are CPU times.
  *
- * These are the modes, with the medians of at least three runs, with and without the trick:
- * - `memory`: an idle node starts a collection. Resident memory after a compaction was
- *   960 MiB instead of 1,230. Flags set the heap's growth between collections, and 600,000 writes
- *   took 13 s instead of 17.
- * - `pause`: `--stress-incremental-marking` moves that collection to the background. With TTLs, the
- *   longest pause was 10 ms instead of 71.
- * - `promotion`: `TransientMap` replaces `Map`, and `HiddenField` replaces `WeakMap`. On Node.js
- *   26, 2,800 bytes of each connection reach the old generation, and 4,100 without `TransientMap`.
- *   `HiddenField` helps only on Node.js 22, where it lowers that from 2,827 bytes to 348.
+ * These are the modes:
+ * - `memory`: an idle node starts a collection, which returns the memory of a compaction. Flags set
+ *   the heap's growth between collections, which speeds up writes.
+ * - `pause`: `--stress-incremental-marking` moves that collection to the background, which shortens
+ *   the longest pause.
+ * - `promotion`: `TransientMap` replaces `Map`, and `HiddenField` replaces `WeakMap`, so that less
+ *   of each connection reaches the old generation. `HiddenField` helps only on Node.js 22.
  *
  * Other uses of internals are not measured. Their reasons are in heap-limit.ts, v8-flags.ts,
  * garbage-collection.ts and lifetime.ts in src/server/process, and in
