@@ -16,6 +16,12 @@ const SERVE = [
   "server/process/v8-flags",
   "server/serve",
 ];
+/** Each of these takes long to load, together with its imports. */
+const LARGE_MODULES = {
+  protocol: "etcd/proto/etcd_pb",
+  settings: "server/config/settings",
+  store: "core/kv/store",
+} as const;
 
 type Modules = ReadonlySet<string>;
 type Chunks = readonly (readonly [name: string, modules: Modules])[];
@@ -43,16 +49,18 @@ function planChunks(root: string, context: ChunkingContext): Chunks {
   const parts = lazyParts(context, idOf("main"), new Set(SERVE.map(idOf)));
   const partsWithout = (...names: readonly string[]): string[] =>
     parts.filter((ids) => !names.some((name) => ids.has(idOf(name)))).flatMap((ids) => [...ids]);
+  const { protocol, settings, store } = LARGE_MODULES;
   return [
     ["nodejs-version", loadedBy(LAUNCH.slice(0, 1))],
     ["launch", loadedBy(LAUNCH)],
     ["program", loadedBy(PROGRAM)],
     ["undici", inNode(client)],
     ["client", client],
-    ["basics", inNode(partsWithout("server/config/settings", "core/kv/store"))],
-    ["state", inNode(partsWithout("server/config/settings"))],
+    ["basics", inNode(partsWithout(protocol, settings, store))],
+    ["state", inNode(partsWithout(protocol, settings))],
     ["settings", loadedBy(SETTINGS)],
-    ["offline", inNode(partsWithout())],
+    ["offline", inNode(partsWithout(protocol))],
+    ["etcd-protocol", inNode(partsWithout())],
     ["serve", node],
   ];
 }
