@@ -143,6 +143,22 @@ test("a deposed leader stops writing, and leads again later", async () => {
   await until("the instance leads again", leads);
 });
 
+test("a machine that starts late does not repeat the nightly job", async () => {
+  const [recipe] = commandsOf("Run a nightly job on one machine");
+  const command = recipe.replace("sleep 60", "until [ -e morning ]; do sleep 0.1; done");
+  const reports = join(cluster.folder, "reports");
+  const job = "#!/bin/sh\necho report >>reports\n";
+  writeFileSync(join(cluster.folder, "report.sh"), job, { mode: 0o755 });
+  await using early = openShell();
+  await using late = openShell();
+  const first = early.type(command);
+  await until("the job has run", () => existsSync(reports));
+  expect((await late.type(command)).code).toBe(1);
+  writeFileSync(join(cluster.folder, "morning"), "");
+  expect((await first).code).toBe(0);
+  expect(readFileSync(reports, "utf8")).toBe("report\n");
+});
+
 test("a program gets the exact values as variables, and does not start without one", async () => {
   const [command] = commandsOf("Pass keys to a program as variables");
   await using shell = openShell();
