@@ -19,6 +19,9 @@
  * Any two majorities overlap, so a stalled leader is in contact with a member of each majority that
  * could commit. A takeover is an ordinary transfer, so lease reads stay safe. Only a write reveals
  * a hung disk, so the leader of an idle cluster is never replaced.
+ *
+ * Nodes do not relay messages. A leader that can commit stays the leader, and a member that has no
+ * link to it is not ready.
  */
 import type { Core } from "./core.ts";
 import type { MessageOf } from "./message.ts";
