@@ -7,6 +7,11 @@
  *
  * The client reads on a brief second connection. With TLS that would cost a handshake, so the
  * stream's node does the read, and reports it in the stream.
+ *
+ * The URLs in `endpoints` can start to lead to a different cluster, for example when a load
+ * balancer is reconfigured. A client can then take minutes to load its followed values from the new
+ * cluster. Until the client switches, `isStale` tells whether the value is current in the old
+ * cluster.
  */
 import type { Caller } from "./caller.ts";
 import { now, recentNow } from "./clock.ts";

@@ -3,6 +3,10 @@
  *
  * If a lock cannot be renewed, its signal aborts before another client gets the lock. Requests that
  * the holder has sent may still arrive later: only writes that compare the token are safe.
+ *
+ * The client also tries to release a lost lock, because the cluster may still regard the lock as
+ * held. During an outage, that attempt can delay the `LOCK_LOST` error of `withLock` by up to
+ * `timeoutMs` after the callback has ended.
  */
 import { optional, validateOptions, validateTimeout } from "./arguments.ts";
 import { inLane } from "./call.ts";

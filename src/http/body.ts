@@ -1,4 +1,9 @@
-/** Parses request bodies by content type, and validates them against schemas. */
+/**
+ * Parses request bodies by content type, and validates them against schemas.
+ *
+ * JSON bodies may be UTF-8, with or without a byte order mark. They may be UTF-16 if they have a
+ * byte order mark, or if the content type declares the charset.
+ */
 import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyRequest } from "fastify";
 import type { z } from "zod";

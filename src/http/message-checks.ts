@@ -1,4 +1,9 @@
-/** Refuses requests that Node.js parses, although they are ambiguous or unsafe (RFC 9112). */
+/**
+ * Refuses requests that Node.js parses, although they are ambiguous or unsafe (RFC 9112).
+ *
+ * The node responds with 400 to a request with two different `Host` headers, and to an HTTP/1.0
+ * request with `Transfer-Encoding`.
+ */
 import type { IncomingMessage } from "node:http";
 import { StreamSocket } from "../net/listener/stream-socket.ts";
 import { type Code, HttpError } from "./errors.ts";

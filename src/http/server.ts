@@ -19,6 +19,10 @@
  *    route's Zod schemas, and sets the deadline.
  * 6. The route's `handle` (`src/http/routes/keys.ts`) does the write. `Responder`
  *    (`src/http/responses.ts`) sends its result or its error.
+ *
+ * A node can miss the disconnect of a client that waits for a lock, if the client has pipelined any
+ * of the following behind its request for the lock: over 8 requests, over 32 KiB, or a chunked
+ * body. That client may then still get the lock, which stays taken until its TTL expires.
  */
 import { randomBytes } from "node:crypto";
 import type { IncomingMessage } from "node:http";

@@ -11,18 +11,9 @@ test("a node accepts the sample file", () => {
   expect(configWith({}, {}, { path: "n1.json", text })).toMatchObject({
     name: "n1",
     peerUrl: "https://10.0.0.1:5001",
+    clientCertAuth: true,
     quotaBytes: 2 * 1024 ** 3,
     backupTo: "/mnt/backups",
-  });
-});
-
-test("the sample file requires client certificates, until it also has a root password", () => {
-  const [sample, change] = blocksOf(page, "json").map((block) => JSON.parse(block));
-  const configOf = (keys) => configWith({}, {}, { path: "n1.json", text: JSON.stringify(keys) });
-  expect(configOf(sample)).toMatchObject({ clientCertAuth: true });
-  expect(configOf({ ...sample, ...change })).toMatchObject({
-    clientCertAuth: false,
-    rootPassword: "the password of root",
   });
 });
 

@@ -7,6 +7,11 @@
  *
  * The reported lag is never too low by more than one `--backup-log-every` interval. After a gap has
  * been reported, it covers only the writes after that gap.
+ *
+ * After a node starts, `quorate_backup_log_lag_seconds` can be absent for one `--backup-log-every`
+ * interval. If all nodes restart while the backup location is down, the value is only an upper
+ * bound. Until the location responds again, `QuorateArchiveLags` can therefore fire although every
+ * write is archived.
  */
 import { comparePoints } from "../layout/archive-format.ts";
 import type { ArchiveQueue } from "./archive-queue.ts";

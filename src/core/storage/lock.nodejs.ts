@@ -9,6 +9,10 @@
  *   which any tool can copy, and which no release mistakes for data.
  * - A Unix socket, which accepts connections while its process lives, is for systems without
  *   `flock`.
+ *
+ * A node that is killed leaves the directory `lock-*` behind in its data directory. If the program
+ * `flock` is not available to the next process, that process cannot tell whether the data directory
+ * is still locked. The process then refuses to start, and tells you which directory to remove.
  */
 import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";

@@ -1,4 +1,9 @@
-/** Serves unsynced watchers from the store's history, one slice at a time. */
+/**
+ * Serves unsynced watchers from the store's history, one slice at a time.
+ *
+ * After a very large burst of writes, all watchers read their events from the history, as the
+ * watcher of a slow client does.
+ */
 import { Batch, bytesOfEvent } from "./batch.ts";
 import { DeleteRun, type EventRun } from "./delete-run.ts";
 import { GroupIndex } from "./groups.ts";

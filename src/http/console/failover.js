@@ -1,4 +1,10 @@
-/** Switches to another member when the console's node stops responding, or is removed. */
+/**
+ * Switches to another member when the console's node stops responding, or is removed.
+ *
+ * The other members refuse a page that came from a removed node, or that was opened at a host name,
+ * such as `localhost`, that is not in the node's client URL. The console then reloads itself from
+ * another member. The user must then sign in again.
+ */
 import { connectTo, request } from "./api.js";
 import { isModified } from "./draft.js";
 import { sameViewAt } from "./hidden-values.js";

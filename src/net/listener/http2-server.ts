@@ -1,4 +1,11 @@
-/** Serves HTTP/2 connections, and routes each request: to gRPC, or to the HTTP API. */
+/**
+ * Serves HTTP/2 connections, and routes each request: to gRPC, or to the HTTP API.
+ *
+ * If a client does not read a response for 120 seconds, the node resets the response's stream.
+ *
+ * If a client floods the node with control frames, the node closes the connection with the error
+ * `ENHANCE_YOUR_CALM`.
+ */
 import type { Socket } from "node:net";
 import { Connection, type Http2Limits } from "../http2/connection.ts";
 import { type RequestHead, headerValue } from "../http2/fields.ts";

@@ -1,4 +1,9 @@
-/** Reads and validates certificates, keys and revocation lists. */
+/**
+ * Reads and validates certificates, keys and revocation lists.
+ *
+ * Keys on brainpool curves, on secp256k1, or of a type that Node.js does not know are refused. If a
+ * file with several CAs contains a CA with such a key, that CA is logged and ignored.
+ */
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
 import {

@@ -1,5 +1,9 @@
 /**
  * Verifies passwords one at a time, with rate limits, so that guessing cannot starve other clients.
+ *
+ * In two cases, a node cannot recognize that a password was set to the same value again, and treats
+ * the password as changed. The first case is a password of 72 bytes or more. The second case is a
+ * password that etcd has hashed with a `--bcrypt-cost` other than 10.
  */
 import type { Clock } from "../../lib/clock.ts";
 import { RateLimit } from "../../lib/rate-limit.ts";

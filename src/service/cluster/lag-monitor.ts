@@ -1,6 +1,10 @@
 /**
  * Decides when this node's lag is so long that its clients must move to another node
  * (src/core/raft/lag.ts). Readiness, watches, waiters and `max_stale` all ask here.
+ *
+ * If commits or disk syncs are slow, a member that is behind waits longer before it ends watches
+ * and pending lock requests. If all members are equally slow, no member counts as behind, so
+ * watches stay open.
  */
 import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import type { Scheduler } from "../../lib/scheduler.ts";

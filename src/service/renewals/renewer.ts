@@ -1,6 +1,8 @@
 /**
  * Renews leases and locks at the leader, which also checks the permissions. The result does not
  * depend on this node's state, so a follower that is behind keeps its clients' leases.
+ *
+ * Concurrent renewals of one lock can share a revision.
  */
 import type { Lease } from "../../core/kv/leases.ts";
 import type { LeaseId } from "../../core/kv/mvcc/version.ts";

@@ -64,9 +64,10 @@ export async function openConsole(site: Site): Promise<void> {
   });
 }
 
-/** Troubleshooting's remedy for nodes that must keep requiring certificates. */
+/** The remedy for nodes that must keep requiring certificates. */
 export async function openConsoleWithCertificate(site: Site): Promise<void> {
-  const [commands] = blocksOf(REMEDY, "sh");
+  const section = sectionOf(textOf("docs/SECURITY.md"), "Give a browser a certificate");
+  const [commands] = blocksOf(section, "sh");
   await site.run(`${commands} -passout pass:secret`);
   // This command and the preference stand for the browser's dialogs.
   await site.run('pk12util -d "sql:$store" -i ann.p12 -W secret');

@@ -10,14 +10,15 @@
  * - 9110 §7.4: The scheme of an absolute URL is ignored, because a proxy may have terminated TLS.
  * - 9110 §5.6.4: A `charset` with a backslash escape gets 415. No supported charset needs one.
  * - 9110 §14.4: `POST` refuses a partial `Content-Range`, because it stores a whole value.
+ * - 9110 §13.2.1: Reading a missing key with `If-Match` gets 412, not 404, as a write does.
+ * - 9112 §3: A URL over 16 KiB gets 431, not 414. Node.js has one limit for the URL and headers.
  *
  * The reasons for those of the manual:
  * - A half-closed connection looks like a disconnect, which must end a watch or a wait.
  * - A client would take a 400 behind pending requests for the response to an earlier write.
  * - An ETag identifies a revision, not a representation. A condition compares one revision of one
- *   key, and fails in the same way for reads and writes.
- * - Node.js has one limit for the URL and the headers, and gives the data after an `Upgrade` to the
- *   new protocol.
+ *   key.
+ * - Node.js gives the data after an `Upgrade` to the new protocol.
  */
 import { once } from "node:events";
 import { buffer } from "node:stream/consumers";

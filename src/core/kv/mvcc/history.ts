@@ -9,6 +9,13 @@
  *   history would take a large delete with it.
  * - Cached responses beyond their quarter of the quota reduce the limit. The leader's limit by disk
  *   size has the same allowance for deleted data, except while no majority has enough disk space.
+ *
+ * Old revisions expire even while no client writes. After a restart of the nodes, an old revision
+ * can stay in the history for up to one retention period longer than usual.
+ *
+ * The values that the latest revision has replaced or deleted become unreadable when their
+ * retention ends. But those values stay in memory until the history is compacted at a later
+ * revision.
  */
 import { must } from "../../../lib/assert.ts";
 import { type Change, DeletedRange } from "./deleted-range.ts";
