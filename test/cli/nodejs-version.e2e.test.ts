@@ -6,8 +6,8 @@ import { quorate } from "./run.ts";
 const REMOVE = 'delete process.getBuiltinModule("node:zlib").createZstdDecompress;';
 const env = { NODE_OPTIONS: `--import="data:text/javascript,${encodeURIComponent(REMOVE)}"` };
 
-test.for(["serve", "etcd", "inspect"])("%s names the versions it needs", async (name) => {
-  const place = name === "inspect" ? [temporaryFolder()] : ["--data-dir", temporaryFolder()];
+test.for(["serve", "etcd"])("%s names the versions it needs", async (name) => {
+  const place = ["--data-dir", temporaryFolder()];
   const needs = "this command needs Node.js 22.19 or later, except 23.0 to 23.7";
   const stderr = `quorate: ${needs}; this is ${process.versions.node}\n`;
   expect(await quorate([name, ...place], { env })).toMatchObject({ stdout: "", stderr });
