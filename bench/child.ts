@@ -18,8 +18,18 @@ export async function startServer(file: string): Promise<{ url: string; child: C
 
 /** The CPU time that a process has used since its start, in seconds. */
 export function cpuSeconds(pid: number): number {
+  return secondsInStat(pid, 11);
+}
+
+/** The CPU time of all children of this process that have exited, in seconds. */
+export function childrenCpuSeconds(): number {
+  return secondsInStat(process.pid, 13);
+}
+
+/** Adds a user time and the system time after it. `at` counts from the field after the name. */
+function secondsInStat(pid: number, at: number): number {
   // The process name, in parentheses, may contain spaces.
   const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ").at(-1)?.split(" ") ?? [];
-  const [user, system] = [fields[11], fields[12]];
+  const [user, system] = [fields[at], fields[at + 1]];
   return (Number(user) + Number(system)) / TICKS_PER_SECOND;
 }

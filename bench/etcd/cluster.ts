@@ -22,6 +22,9 @@ const REQUEST_MS = 200;
 /** The key that `write` sets. In Quorate and etcd, its value has 256 bytes. */
 export const KEY = "bench";
 
+/** With this variable, Node.js parses a bundle of certificates at each start. etcd does not. */
+export const PROGRAM_ENV: NodeJS.ProcessEnv = { ...process.env, NODE_EXTRA_CA_CERTS: undefined };
+
 interface NodeOptions {
   readonly at: number;
   /** The node serves clients at `port + at`. */
@@ -35,7 +38,7 @@ interface NodeOptions {
 
 /** What differs between the servers. */
 export interface ServerKind {
-  readonly name: "quorate" | "etcd" | "consul";
+  readonly name: "quorate" | "etcd" | "consul" | "node";
   readonly probes: Probes;
   command(node: NodeOptions): string[];
 }
@@ -180,9 +183,10 @@ export class ServerCluster {
     const [program = "", ...plain] = this.kind.command(node);
     const secure = () => plain.map((word) => word.replaceAll("http:", "https:"));
     const args = this.#tls === null ? plain : [...secure(), ...this.#tls.serverFlags(`n${at}`)];
-    // With this variable, Node.js parses a bundle of certificates at each start. etcd does not.
-    const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined };
-    this.#children[at] = spawn(program, args, { env, stdio: ["ignore", STDERR, STDERR] });
+    this.#children[at] = spawn(program, args, {
+      env: PROGRAM_ENV,
+      stdio: ["ignore", STDERR, STDERR],
+    });
   }
 
   /** The flags with which a load program connects. */

@@ -31,6 +31,10 @@ interface GoProgram {
 
 const GO_PROGRAMS = {
   etcd: { package: "go.etcd.io/etcd/server/v3", module: `go.etcd.io/etcd/server/v3@${VERSION}` },
+  etcdctl: {
+    package: "go.etcd.io/etcd/etcdctl/v3",
+    module: `go.etcd.io/etcd/etcdctl/v3@${VERSION}`,
+  },
   // The benchmark tool is released less often than the server.
   benchmark: {
     package: "go.etcd.io/etcd/v3/tools/benchmark",

@@ -1,12 +1,24 @@
-/** Formats the results of `make bench NAME=etcd` as the tables of docs/BENCHMARKS.md. */
+/** Formats the results of the comparisons with etcd as the tables of docs/BENCHMARKS.md. */
 import type { Figure, Figures, Scenario, Stage } from "./scenarios.ts";
 
-/** The figures of a scenario in each round. */
-export interface Result {
-  readonly stage: Stage;
-  readonly scenario: Scenario;
+type Server = "quorate" | "etcd" | "consul" | "node";
+
+/** The figures of each round, for the servers that took part. */
+interface Rounds extends Partial<Record<Server, readonly Figures[]>> {
   readonly quorate: readonly Figures[];
   readonly etcd: readonly Figures[];
+}
+
+/** The figures of a command or a node, beside those of a bare Node.js. */
+export interface CommandResult extends Rounds {
+  readonly name: string;
+  readonly node: readonly Figures[];
+}
+
+/** The figures of a scenario in each round. */
+export interface Result extends Rounds {
+  readonly stage: Stage;
+  readonly scenario: Scenario;
   /** Empty if Consul did not take part. */
   readonly consul: readonly Figures[];
 }
@@ -25,6 +37,7 @@ const FORMATS = {
   read: { label: ": read", unit: "ms" },
   event: { label: ": watch event", unit: "ms" },
   requestCpu: { label: ": CPU per request", unit: "ms" },
+  commandCpu: { label: ", CPU time", unit: "ms" },
 } as const;
 
 /** With fewer digits, rounding would change a ratio by up to a tenth. */
@@ -34,20 +47,18 @@ const text = (value: number) => value.toLocaleString("en", { maximumSignificantD
 const figuresOf = ({ scenario }: Result) => Object.keys(scenario.goals) as Figure[];
 
 /** Rounded as in the tables, so that a ratio is the quotient of its printed columns. */
-function valuesOf(rounds: readonly Figures[], figure: Figure): readonly number[] {
-  return rounds.map((figures) => Number(figures[figure]?.toPrecision(DIGITS)));
+function valuesOf(rounds: readonly Figures[] | undefined, figure: Figure): readonly number[] {
+  return (rounds ?? []).map((figures) => Number(figures[figure]?.toPrecision(DIGITS)));
 }
 
-type Server = "quorate" | "etcd" | "consul";
-
 /** Each round has its own ratio, because both servers met the same conditions in it. */
-function ratiosOf(result: Result, figure: Figure, other: Server = "etcd"): readonly number[] {
+function ratiosOf(result: Rounds, figure: Figure, other: Server = "etcd"): readonly number[] {
   const theirs = valuesOf(result[other], figure);
   return valuesOf(result.quorate, figure).map((own, round) => own / (theirs[round] ?? Number.NaN));
 }
 
 /** The round with the median ratio to etcd. Of two middle rounds, it is the worse for Quorate. */
-function medianRoundOf(result: Result, figure: Figure): number {
+function medianRoundOf(result: Rounds, figure: Figure): number {
   const ratios = ratiosOf(result, figure);
   const ascending = [...ratios.keys()].sort((one, other) => ratios[one] - ratios[other]);
   const bestFirst = figure === "rate" ? ascending.toReversed() : ascending;
@@ -55,7 +66,7 @@ function medianRoundOf(result: Result, figure: Figure): number {
 }
 
 /** The ratio of the median round, and the range of all rounds. */
-function ratioText(result: Result, figure: Figure, other: Server = "etcd"): string {
+function ratioText(result: Rounds, figure: Figure, other: Server = "etcd"): string {
   const ratios = ratiosOf(result, figure, other);
   const middle = ratios[medianRoundOf(result, figure)];
   const [least, most] = [Math.min(...ratios), Math.max(...ratios)];
@@ -67,7 +78,8 @@ function ratioText(result: Result, figure: Figure, other: Server = "etcd"): stri
 }
 
 /** One figure of one scenario. */
-interface Row extends Result {
+interface Row extends Rounds {
+  readonly name: string;
   readonly figure: keyof typeof FORMATS;
 }
 
@@ -87,7 +99,7 @@ function ratioTo(server: Server): Cell {
 }
 
 const RATE_COLUMNS: Columns = {
-  Load: ({ scenario }) => scenario.name,
+  Load: ({ name }) => name,
   "Quorate, per second": amountOf("quorate"),
   "etcd, per second": amountOf("etcd"),
   Ratio: ratioTo("etcd"),
@@ -95,7 +107,7 @@ const RATE_COLUMNS: Columns = {
 };
 
 const FIGURE_COLUMNS: Columns = {
-  Figure: ({ scenario, figure }) => scenario.name + FORMATS[figure].label,
+  Figure: ({ name, figure }) => name + FORMATS[figure].label,
   Quorate: amountOf("quorate"),
   etcd: amountOf("etcd"),
   Ratio: ratioTo("etcd"),
@@ -104,6 +116,11 @@ const FIGURE_COLUMNS: Columns = {
 const CONSUL_COLUMNS: Columns = {
   Consul: amountOf("consul"),
   "Ratio to Consul": ratioTo("consul"),
+};
+
+const NODE_COLUMNS: Columns = {
+  "Node.js": amountOf("node"),
+  "Ratio to Node.js": ratioTo("node"),
 };
 
 /** Empty if there are no rows. */
@@ -117,9 +134,10 @@ function sectionOf(title: string, columns: Columns, rows: readonly Row[]): strin
 }
 
 export function tablesOf(results: readonly Result[]): string {
-  const rows = results.flatMap((result) =>
-    figuresOf(result).flatMap((figure) => (figure === "cpu" ? [] : [{ ...result, figure }])),
-  );
+  const rows = results.flatMap((result) => {
+    const named = { ...result, name: result.scenario.name };
+    return figuresOf(result).flatMap((figure) => (figure === "cpu" ? [] : [{ ...named, figure }]));
+  });
   const groups = Object.groupBy(rows, ({ stage, figure }) => {
     if (stage.isHttp === true) return "http";
     return figure === "rate" ? "rates" : "others";
@@ -132,6 +150,16 @@ export function tablesOf(results: readonly Result[]): string {
     sectionOf("## Latency, memory and recovery\n\nLower is better.", FIGURE_COLUMNS, others),
   ];
   return sections.filter((section) => section !== "").join("\n\n");
+}
+
+/** The table of `make bench NAME=commands`, with a row for each figure that was measured. */
+export function commandTableOf(results: readonly CommandResult[]): string {
+  const rows = results.flatMap((result) => {
+    const figures = Object.keys(result.quorate[0]) as Row["figure"][];
+    return figures.map((figure) => ({ ...result, figure }));
+  });
+  const title = "## Commands and the executable\n\nLower is better.";
+  return sectionOf(title, { ...FIGURE_COLUMNS, ...NODE_COLUMNS }, rows);
 }
 
 /** One line for each goal that was missed. */

@@ -32,7 +32,8 @@ export type Figure =
   | "put"
   | "read"
   | "event"
-  | "requestCpu";
+  | "requestCpu"
+  | "commandCpu";
 export type Figures = Partial<Record<Figure, number>>;
 type Measure = (cluster: ServerCluster) => Promise<Figures>;
 
@@ -98,7 +99,7 @@ function dataSet(fill: Measure) {
 }
 
 const memory: Measure = async ({ residentMiB }) => ({ memory: residentMiB });
-const restart: Measure = async (cluster) => ({ time: await restartMs(cluster) });
+export const restart: Measure = async (cluster) => ({ time: await restartMs(cluster) });
 
 /** The loads on a set of Kubernetes objects, which the first of them creates. */
 function kubernetes(objects: number, bytes: number, updates: number) {
@@ -205,7 +206,7 @@ const { after: onWarmNodes } = dataSet(warmUpWrites);
 const STARTED_MS = 5_000;
 const SLOW_SYNC_MS = 30;
 
-const startedMemory: Measure = async (cluster) => {
+export const startedMemory: Measure = async (cluster) => {
   await sleep(STARTED_MS);
   return memory(cluster);
 };

@@ -1,6 +1,6 @@
-/** The tables of `make bench NAME=etcd`. */
+/** The tables of `make bench NAME=etcd` and `make bench NAME=commands`. */
 import { expect, test } from "vitest";
-import { missedGoals, type Result, tablesOf } from "../../bench/etcd/report.ts";
+import { commandTableOf, missedGoals, type Result, tablesOf } from "../../bench/etcd/report.ts";
 import { type Figures, STAGES } from "../../bench/etcd/scenarios.ts";
 import { textOf } from "../docs/manual.ts";
 
@@ -124,4 +124,13 @@ test("a light load has rows for a put, a read, a watch event and the CPU time", 
       `|Light, ${state} nodes: CPU per request|8 ms|2 ms|4.00 (4.00 to 4.00)|`,
     ]),
   );
+});
+
+test("a command has rows for its time and its CPU time, beside etcd and a bare Node.js", () => {
+  const roundOf = (time: number, commandCpu: number) => [{ time, commandCpu }];
+  const rounds = { quorate: roundOf(90, 120), etcd: roundOf(15, 12), node: roundOf(30, 30) };
+  expect(rowsOf(commandTableOf([{ name: "Package: get", ...rounds }]))).toEqual([
+    "|Package: get|90 ms|15 ms|6.00 (6.00 to 6.00)|30 ms|3.00 (3.00 to 3.00)|",
+    "|Package: get, CPU time|120 ms|12 ms|10.00 (10.00 to 10.00)|30 ms|4.00 (4.00 to 4.00)|",
+  ]);
 });
