@@ -13,6 +13,11 @@ export interface Repetition {
   readonly isChanged: boolean;
 }
 
+/** Keeps a deeply nested value from overflowing the stack. */
+const LEVELS_MAX = 1_000;
+/** Matches after the name of each field, and rarely in a string. It skips most escaped quotes. */
+const NAME_END = /"(?<![^\\]\\")\s*:/g;
+
 /** An object or array that the scan is in. */
 interface Container {
   /** The source text of each field that has ended. An array has none. */
@@ -62,14 +67,21 @@ export function repeatedFieldIn(text: string): string | null {
 
 /**
  * Counts the fields of all objects in a parsed value. If its text has no more fields than that, it
- * repeats none, and the slower `repetitionsIn` is unnecessary.
+ * repeats none, and the slower `repetitionsIn` is unnecessary. Only `levels` levels are counted.
  */
-export function countFields(value: unknown): number {
-  if (typeof value !== "object" || value === null) return 0;
+export function countFields(value: unknown, levels = LEVELS_MAX): number {
+  if (typeof value !== "object" || value === null || levels === 0) return 0;
   const children = Object.values(value);
   let count = Array.isArray(value) ? 0 : children.length;
-  for (const child of children) count += countFields(child);
+  for (const child of children) count += countFields(child, levels - 1);
   return count;
+}
+
+/** False if valid JSON certainly repeats no field. `value` is the result of parsing `text`. */
+export function mayRepeatFields(text: string, value: unknown): boolean {
+  let nameEnds = 0;
+  for (NAME_END.lastIndex = 0; NAME_END.test(text); ) nameEnds++;
+  return nameEnds > countFields(value);
 }
 
 /**

@@ -22,7 +22,7 @@ ZnNldMAA+ghhb2YtYmFzZcAA/gD7AgAcA2FycgEAAAMBYQAIZ3JlZXRpbmcFaGVsbG//b39TrEzk5Cs=
 async function found(read: DumpReader, file: string | Uint8Array): Promise<string[]> {
   const bytes = Readable.from([...Buffer.from(file)].map((byte) => Buffer.of(byte)));
   const all: DumpEntry[] = [];
-  for await (const one of read(bytes, "FILE")) all.push(one);
+  for await (const group of read(bytes, "FILE")) all.push(...group);
   return all.map((one) => {
     if ("skipped" in one) return `left out: ${one.skipped}`;
     const pair = [one.key, one.value].map((part) => Buffer.from(part).toString()).join("=");

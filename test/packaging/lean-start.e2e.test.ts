@@ -75,7 +75,7 @@ test("commands load the packages for tables and import files only if they use th
   expect(await packagesOf("get key -o table")).toEqual([]);
   expect(await packagesOf("list -o json")).toEqual([]);
   expect(await packagesOf("list -o table")).toEqual(["string-width/"]);
-  expect(await packagesOf("import json /dev/null")).toEqual(["jsonc-parser/", "split2/"]);
+  expect(await packagesOf("import json /dev/null")).toEqual(["jsonc-parser/"]);
 });
 
 test("client commands that read no backup load none of the server's code", async () => {

@@ -1,7 +1,7 @@
 /** Reads what `consul kv export` writes: an array of keys, with their values in base64. */
 import { InputError } from "../../lib/input-error.ts";
 import { decodeStream } from "../../lib/text.nodejs.ts";
-import type { DumpEntry } from "./dump-entry.ts";
+import type { DumpEntries, DumpEntry } from "./dump-entry.ts";
 import { entryPlaces, parseWholeJson, readWholeText } from "./json-document.ts";
 import { decodeField } from "./json-lines.ts";
 
@@ -12,15 +12,21 @@ const COUNTERS = /^(Lock|Create|Modify)Index$/;
 export async function* readConsulExport(
   bytes: AsyncIterable<Uint8Array>,
   source: string,
-): AsyncGenerator<DumpEntry> {
+): DumpEntries {
   const text = await readWholeText(decodeStream(bytes, source), source);
   const entries = text.trimStart().startsWith("{") ? null : parseWholeJson(text, source);
   if (!Array.isArray(entries)) {
     const advice = "for the output of quorate export, use quorate import json";
     throw new InputError(`the input is not a Consul KV export: ${advice}`);
   }
-  const placeOf = entryPlaces(text);
-  for (const [at, entry] of (entries as readonly unknown[]).entries()) {
+  yield decodeEntries(entries, entryPlaces(text));
+}
+
+function* decodeEntries(
+  entries: readonly unknown[],
+  placeOf: (index: number) => string,
+): Generator<DumpEntry> {
+  for (const [at, entry] of entries.entries()) {
     // The HTTP API capitalizes the names, and has null for an empty value.
     const { Key, Value, ...fields } = (entry ?? {}) as Readonly<Record<string, unknown>>;
     const { key: name = Key, value: encoded = Value, ...others } = fields;

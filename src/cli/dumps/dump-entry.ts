@@ -12,8 +12,11 @@ export interface DumpKey {
   readonly warning?: string;
 }
 
+/**
+ * The entries of a file in groups, because waiting for each entry costs more than decoding it. A
+ * group may decode its entries on demand, but never throws. So a check of the file can ignore them.
+ */
+export type DumpEntries = AsyncIterable<Iterable<DumpEntry>>;
+
 /** Reads one format. `source` names the file. Throws InputError if the whole file is unusable. */
-export type DumpReader = (
-  bytes: AsyncIterable<Uint8Array>,
-  source: string,
-) => AsyncIterable<DumpEntry>;
+export type DumpReader = (bytes: AsyncIterable<Uint8Array>, source: string) => DumpEntries;

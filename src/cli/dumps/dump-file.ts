@@ -7,7 +7,7 @@ import { InputError } from "../../lib/input-error.ts";
 import { checkSize, MIB } from "../../lib/read-input.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { isStandardInput, standardInput } from "../input.ts";
-import type { DumpReader, DumpEntry } from "./dump-entry.ts";
+import type { DumpEntries, DumpReader } from "./dump-entry.ts";
 
 /** The first bytes of compressed files, in hexadecimal. Only gzip is read. */
 const GZIP = "1f8b";
@@ -20,10 +20,7 @@ const PIPE_BYTES_MAX = 4096 * MIB;
  * Reads the file once to check it, and returns a second pass over its keys. Only a pipe, which
  * cannot be read twice, is kept in memory. Rejects with CommandError.
  */
-export async function openValidatedDump(
-  file: string,
-  read: DumpReader,
-): Promise<AsyncIterable<DumpEntry>> {
+export async function openValidatedDump(file: string, read: DumpReader): Promise<DumpEntries> {
   const source = isStandardInput(file) ? "standard input" : file;
   let pipe: Readable | null;
   try {
@@ -32,7 +29,7 @@ export async function openValidatedDump(
     throw commandError(file, error);
   }
   const open = pipe === null ? () => createReadStream(file) : replayable(pipe, source);
-  async function* pass(): AsyncGenerator<DumpEntry> {
+  async function* pass(): DumpEntries {
     try {
       yield* read(await decompressed(open, source), source);
       // The writer would fail if the pipe were closed before its end.

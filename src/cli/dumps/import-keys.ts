@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import { QuorateError } from "../../client/error.ts";
 import { bufferOf } from "../../lib/buffer.nodejs.ts";
-import type { DumpEntry, DumpKey } from "./dump-entry.ts";
+import type { DumpEntries, DumpEntry, DumpKey } from "./dump-entry.ts";
 import { EXIT } from "../exit.ts";
 import { Progress } from "../progress.ts";
 import { TTL_MIN_MS } from "../../client/arguments.ts";
@@ -26,12 +26,12 @@ type ImportSession = Pick<Session, "caller" | "output" | "warn">;
  */
 export async function importKeys(
   session: ImportSession,
-  found: AsyncIterable<DumpEntry>,
+  found: DumpEntries,
   signal: AbortSignal,
 ): Promise<number> {
   const work = new Import(session, signal);
   try {
-    for await (const one of found) await work.add(one);
+    for await (const group of found) await work.add(group);
     await work.send();
   } catch (error) {
     if (work.imported === 0) throw error;
@@ -70,15 +70,20 @@ class Import {
     this.#progress = new Progress(session.output);
   }
 
-  async add(found: DumpEntry): Promise<void> {
-    if ("skipped" in found) return this.#skip(found.skipped);
-    if (found.warning !== undefined) this.#warn(found.warning, ++this.incomplete);
-    const size = found.key.length + found.value.length;
-    const name = base64(found.key);
-    const isFull = this.#bytes + size > BYTES_PER_TXN || this.#batch.size === KEYS_PER_TXN;
-    if (isFull || this.#batch.has(name)) await this.send();
-    this.#batch.set(name, found);
-    this.#bytes += size;
+  async add(group: Iterable<DumpEntry>): Promise<void> {
+    for (const found of group) {
+      if ("skipped" in found) {
+        this.#skip(found.skipped);
+        continue;
+      }
+      if (found.warning !== undefined) this.#warn(found.warning, ++this.incomplete);
+      const size = found.key.length + found.value.length;
+      const name = base64(found.key);
+      const isFull = this.#bytes + size > BYTES_PER_TXN || this.#batch.size === KEYS_PER_TXN;
+      if (isFull || this.#batch.has(name)) await this.send();
+      this.#batch.set(name, found);
+      this.#bytes += size;
+    }
   }
 
   /** Writes the current batch. */

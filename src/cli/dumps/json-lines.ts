@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import { InputError } from "../../lib/input-error.ts";
 import { parseDuration, type TimeUnit, UNIT_MS } from "../../lib/parse.ts";
-import type { DumpEntry, DumpKey } from "./dump-entry.ts";
+import type { DumpEntries, DumpEntry, DumpKey } from "./dump-entry.ts";
 import { etcdEntriesOf, type Fields, isEtcdEntry, isObject } from "./etcdctl-json.ts";
 import { type JsonValue, readJsonValues } from "./json-values.ts";
 
@@ -20,28 +20,42 @@ const INVALID_AT_START_MAX = 10_000;
 export async function* readJsonLines(
   bytes: AsyncIterable<Uint8Array>,
   source: string,
-): AsyncGenerator<DumpEntry> {
+): DumpEntries {
   /** The problems of the entries so far. Null after the first valid entry. */
   let problems: string[] | null = [];
-  for await (const found of readJsonValues(bytes, source)) {
-    for (const entry of entriesOf(found)) {
-      if (!("skipped" in entry)) problems = null;
-      else if (problems?.push(entry.skipped) === INVALID_AT_START_MAX) {
-        const problem = `the first ${INVALID_AT_START_MAX} entries of ${source} are invalid`;
-        throw new InputError(`${problem}, so nothing is imported: ${problems[0]}`);
-      }
-      yield entry;
-    }
+  for await (const values of readJsonValues(bytes, source)) {
+    if (problems !== null && hasValidEntry(entriesOf(values), problems, source)) problems = null;
+    yield entriesOf(values);
   }
 }
 
-function entriesOf(found: JsonValue): readonly DumpEntry[] {
-  if ("problem" in found) return [withLocation(found.place, found.problem)];
-  const kvs = etcdEntriesOf(found.value);
-  if (kvs === null) return [withLocation(found.place, parseEntry(found.value))];
-  return kvs.map((entry, at) => {
-    return withLocation(() => `${found.place()}, entry ${at + 1} of "kvs"`, parseEtcdEntry(entry));
-  });
+/** Adds the problems before the first valid entry. Throws InputError if there are too many. */
+function hasValidEntry(entries: Iterable<DumpEntry>, problems: string[], source: string): boolean {
+  for (const entry of entries) {
+    if (!("skipped" in entry)) return true;
+    if (problems.push(entry.skipped) < INVALID_AT_START_MAX) continue;
+    const problem = `the first ${INVALID_AT_START_MAX} entries of ${source} are invalid`;
+    throw new InputError(`${problem}, so nothing is imported: ${problems[0]}`);
+  }
+  return false;
+}
+
+function* entriesOf(values: readonly JsonValue[]): Generator<DumpEntry> {
+  for (const found of values) {
+    if ("problem" in found) {
+      yield withLocation(found.place, found.problem);
+      continue;
+    }
+    const kvs = etcdEntriesOf(found.value);
+    if (kvs === null) yield withLocation(found.place, parseEntry(found.value));
+    else yield* entriesOfKvs(kvs, found.place);
+  }
+}
+
+function* entriesOfKvs(kvs: readonly Fields[], place: () => string): Generator<DumpEntry> {
+  for (const [at, entry] of kvs.entries()) {
+    yield withLocation(() => `${place()}, entry ${at + 1} of "kvs"`, parseEtcdEntry(entry));
+  }
 }
 
 function withLocation(place: () => string, found: DumpKey | string): DumpEntry {
@@ -121,7 +135,9 @@ function decodeErrorMessage(json: Fields, field: string, encodingField: string):
 
 /** Decodes a string field. Returns null if it is not a string, or is invalid in the encoding. */
 export function decodeField(text: unknown, encoding: unknown = "utf8"): Uint8Array | null {
-  if (typeof text !== "string" || (encoding !== "utf8" && encoding !== "base64")) return null;
+  if (typeof text !== "string") return null;
+  if (encoding === "utf8") return text.isWellFormed() ? Buffer.from(text) : null;
+  if (encoding !== "base64") return null;
   const bytes = Buffer.from(text, encoding);
   return bytes.toString(encoding) === text ? bytes : null;
 }

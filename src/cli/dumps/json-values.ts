@@ -1,10 +1,8 @@
 /** Splits a file into JSON values, and tells an invalid entry from a file that is cut off. */
-import { pipeline } from "node:stream";
-import split from "split2";
 import { InputError } from "../../lib/input-error.ts";
 import { jsonProblem } from "../../lib/json-problem.ts";
 import { checkSize } from "../../lib/read-input.nodejs.ts";
-import { repeatedFieldIn, repeatedFields } from "../../lib/repeated-fields.ts";
+import { mayRepeatFields, repeatedFieldIn, repeatedFields } from "../../lib/repeated-fields.ts";
 import { decodeStream } from "../../lib/text.nodejs.ts";
 import {
   entryPlaces,
@@ -35,13 +33,13 @@ const ARRAY_START = /\[\s*(\{|\/[/*]|#|$)/;
 const OBJECT_LINES_MAX = 5_000_000;
 
 /**
- * Yields a sequence of values, each of which may span lines, or the elements of one array. Throws
- * InputError if the file is damaged.
+ * Yields a sequence of values, each of which may span lines, or the elements of one array. They
+ * come in groups. Throws InputError if the file is damaged.
  */
 export async function* readJsonValues(
   bytes: AsyncIterable<Uint8Array>,
   source: string,
-): AsyncGenerator<JsonValue> {
+): AsyncGenerator<readonly JsonValue[]> {
   const chunks = decodeStream(bytes, source);
   let start = "";
   let isBlank = true;
@@ -56,55 +54,51 @@ export async function* readJsonValues(
     yield start;
     yield* chunks;
   }
-  yield* /^\s*\[/.test(start) ? readArray(text(), source) : readSequence(text(), source);
+  if (/^\s*\[/.test(start)) yield elementsOf(await readWholeText(text(), source), source);
+  else yield* readSequence(text(), source);
 }
 
-/** Joins chunks until a line ends in them. split2 would scan a long line again for each chunk. */
-async function* joinLongLines(
+/** Yields the lines that end in each chunk. A long line is scanned only when it has ended. */
+async function* readLines(
   chunks: AsyncIterable<string>,
   source: string,
-): AsyncGenerator<string> {
+): AsyncGenerator<readonly string[]> {
   let held = "";
   for await (const chunk of chunks) {
     checkSize(held.length + chunk.length, `a line of ${source}`, JSON_BYTES_MAX);
     held += chunk;
     if (!LINE_END.test(chunk)) continue;
-    yield held;
-    held = "";
+    const lines = held.split(LINE_END);
+    held = lines.pop() ?? "";
+    yield lines;
   }
-  yield held;
+  yield held.split(LINE_END);
 }
 
-async function* readArray(
-  chunks: AsyncIterable<string>,
-  source: string,
-): AsyncGenerator<JsonValue> {
-  const array = await readWholeText(chunks, source);
+function elementsOf(array: string, source: string): readonly JsonValue[] {
   const values = parseWholeJson(array, source) as readonly unknown[];
   const placeOf = entryPlaces(array);
   const problems = new Map<number, string>();
-  for (const { entry, problem } of repeatedFields(array)) problems.set(entry, problem);
-  for (const [at, value] of values.entries()) {
-    const [place, problem] = [() => placeOf(at), problems.get(at)];
-    yield problem === undefined ? { place, value } : { place, problem };
+  if (mayRepeatFields(array, values)) {
+    for (const { entry, problem } of repeatedFields(array)) problems.set(entry, problem);
   }
+  return values.map((value, at) => {
+    const [place, problem] = [() => placeOf(at), problems.get(at)];
+    return problem === undefined ? { place, value } : { place, problem };
+  });
 }
 
 async function* readSequence(
   chunks: AsyncIterable<string>,
   source: string,
-): AsyncGenerator<JsonValue> {
-  // An error of either stream is thrown by the iteration.
-  const lines: AsyncIterable<string> = pipeline(
-    joinLongLines(chunks, source),
-    split(LINE_END),
-    () => {},
-  );
+): AsyncGenerator<readonly JsonValue[]> {
   const sequence = new ValueSequence(source);
   let number = 0;
-  for await (const line of lines) {
+  for await (const lines of readLines(chunks, source)) {
+    const values: JsonValue[] = [];
     // Files that were concatenated have a byte order mark each.
-    for (const value of sequence.add(line.replace(/^\ufeff/, ""), ++number)) yield value;
+    for (const line of lines) values.push(...sequence.add(line.replace(/^\ufeff/, ""), ++number));
+    yield values;
   }
   sequence.end();
 }
@@ -174,7 +168,7 @@ function valueOf(text: string, line: number): JsonValue {
   const place = () => `line ${line}`;
   try {
     const value: unknown = JSON.parse(text);
-    const problem = repeatedFieldIn(text);
+    const problem = mayRepeatFields(text, value) ? repeatedFieldIn(text) : null;
     return problem === null ? { place, value } : { place, problem };
   } catch {
     return { place, problem: `this is not valid JSON: ${jsonProblem(text).why}` };

@@ -1,7 +1,7 @@
 /** Reads the string keys of Redis and Valkey dumps (RDB files). */
 import { MalformedError } from "../../lib/bytes.ts";
 import { InputError } from "../../lib/input-error.ts";
-import type { DumpEntry } from "./dump-entry.ts";
+import type { DumpEntries, DumpEntry } from "./dump-entry.ts";
 import { RdbReader } from "./rdb-reader.ts";
 
 /** RDB opcodes that affect the import. A byte that is not an opcode is a value type. */
@@ -58,7 +58,7 @@ const SKIPPED_OPCODES: Readonly<Record<number, string>> = {
 };
 
 /** Rejects with InputError if the file is not an RDB file, is corrupt, or has unknown types. */
-export async function* readRedisDump(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<DumpEntry> {
+export async function* readRedisDump(bytes: AsyncIterable<Uint8Array>): DumpEntries {
   try {
     yield* readEntries(new RdbReader(bytes));
   } catch (error) {
@@ -67,7 +67,7 @@ export async function* readRedisDump(bytes: AsyncIterable<Uint8Array>): AsyncGen
   }
 }
 
-async function* readEntries(dump: RdbReader): AsyncGenerator<DumpEntry> {
+async function* readEntries(dump: RdbReader): DumpEntries {
   const magic = await dump.take(9);
   const [, version] = /^(?:REDIS|VALKEY)(\d+)$/.exec(magic.toString("latin1")) ?? [];
   if (version === undefined) throw new MalformedError("it is not an RDB file");
@@ -85,8 +85,8 @@ async function* readEntries(dump: RdbReader): AsyncGenerator<DumpEntry> {
       const found = await readEntry(dump, { kind: opcode, database });
       const ttlMs = expiresAt === null ? undefined : expiresAt - Date.now();
       expiresAt = null;
-      if ("skipped" in found || ttlMs === undefined) yield found;
-      else if (ttlMs > 0) yield { ...found, ttlMs };
+      if ("skipped" in found || ttlMs === undefined) yield [found];
+      else if (ttlMs > 0) yield [{ ...found, ttlMs }];
     }
   }
   if (Number(version) < CHECKSUM_VERSION) return;
