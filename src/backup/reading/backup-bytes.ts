@@ -1,5 +1,5 @@
 /** Decodes a backup from Quorate's API, or from the Snapshot RPC of an earlier release. */
-import { createHash } from "node:crypto";
+import { createHash, type Hash } from "node:crypto";
 import { KvStore } from "../../core/kv/store.ts";
 import { MalformedError } from "../../lib/bytes.ts";
 import type { SnapshotMeta } from "../../core/raft/types.ts";
@@ -24,14 +24,18 @@ function compressedWith(format: string, reader: string): string {
   return `compressed with ${format}: ${advice}`;
 }
 
-/** Rejects with MalformedError for a damaged backup, and OperatorError for another kind of file. */
+/**
+ * Rejects with MalformedError for a damaged backup, and OperatorError for another kind of file.
+ * `totalBytes` is the size of all pieces, if that is known.
+ */
 export async function decodeBackup(
   pieces: AsyncIterable<Buffer>,
   file: string,
+  totalBytes?: number,
 ): Promise<{ readonly meta: SnapshotMeta; readonly store: KvStore }> {
   const store = new KvStore();
   const restorer = store.restorer();
-  const trailer = new EtcdTrailer();
+  const trailer = new EtcdTrailer(totalBytes);
   const scanner = new SnapshotScanner({
     onChunk: (chunk) => restorer.feed(chunk),
     onTrailer: (bytes) => trailer.add(bytes),
@@ -62,9 +66,15 @@ const SHA256_BYTES = 32;
 
 /** The trailer from the Snapshot RPC: zero padding to a multiple of 512 bytes, then a SHA-256. */
 class EtcdTrailer {
-  readonly #hash = createHash("sha256");
+  /** Null if a file of this size cannot have a correct trailer, so that it needs no hashing. */
+  readonly #hash: Hash | null;
   #coveredBytes = 0;
   #trailer = Buffer.alloc(0);
+
+  constructor(totalBytes: number | undefined) {
+    const isPossible = totalBytes === undefined || totalBytes % BLOCK_BYTES === SHA256_BYTES;
+    this.#hash = isPossible ? createHash("sha256") : null;
+  }
 
   get length(): number {
     return this.#trailer.length;
@@ -72,7 +82,7 @@ class EtcdTrailer {
 
   /** Adds bytes of the backup itself to the checksum. */
   hashBackupBytes(bytes: Uint8Array): void {
-    this.#hash.update(bytes);
+    this.#hash?.update(bytes);
     this.#coveredBytes += bytes.length;
   }
 
@@ -88,8 +98,8 @@ class EtcdTrailer {
   check(): void {
     if (this.length === 0) return;
     const padding = Buffer.alloc((BLOCK_BYTES - (this.#coveredBytes % BLOCK_BYTES)) % BLOCK_BYTES);
-    const expected = Buffer.concat([padding, this.#hash.update(padding).digest()]);
-    if (!this.#trailer.equals(expected)) {
+    const digest = this.#hash?.update(padding).digest();
+    if (digest === undefined || !this.#trailer.equals(Buffer.concat([padding, digest]))) {
       throw new MalformedError("the bytes after the end are not its SHA-256 checksum");
     }
   }

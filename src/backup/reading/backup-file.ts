@@ -24,14 +24,15 @@ export async function readStored(
 
 /** Rejects with OperatorError if the backup cannot be read, or is damaged. */
 export function readSource(
-  { file, bytes, isFile }: Source,
+  { file, bytes, fileBytes }: Source,
   options: ReadBackupOptions,
 ): Promise<BackupContent> {
   return explained(file, async () => {
     const { start, pieces, isEncrypted } = await identitiesOf(options).open(bytes, file);
-    if (!isBolt(start)) return { file, ...(await decodeBackup(pieces, file)) };
+    const plainBytes = isEncrypted ? undefined : fileBytes;
+    if (!isBolt(start)) return { file, ...(await decodeBackup(pieces, file, plainBytes)) };
     // A bbolt database needs random access, so a stream is first copied to a file.
-    const isSeekable = isFile === true && !isEncrypted;
+    const isSeekable = plainBytes !== undefined;
     if (isSeekable) bytes.destroy();
     const source = isSeekable ? openFile(file) : await spoolToTempFile(pieces);
     return { file, ...(await readEtcdBackup(source, options)) };
@@ -64,6 +65,6 @@ export async function explained<Result>(
 export interface Source {
   readonly file: string;
   readonly bytes: Readable;
-  /** Whether the source is a regular file, which allows random access. */
-  readonly isFile?: boolean;
+  /** The size, if the source is a regular file. Such a file allows random access. */
+  readonly fileBytes?: number;
 }

@@ -43,7 +43,7 @@ async function open(from: string): Promise<Source> {
   const stats = statSync(from);
   if (stats.isDirectory()) throw noBackupError(from);
   const bytes = createReadStream(from, { highWaterMark: SLICE_BYTES });
-  return { file: from, bytes, isFile: stats.isFile() };
+  return { file: from, bytes, ...(stats.isFile() && { fileBytes: stats.size }) };
 }
 
 export function noBackupError(from: string): OperatorError {
