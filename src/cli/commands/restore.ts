@@ -8,7 +8,7 @@ import { formatLocalTime, readRestorePoint } from "../times.ts";
 import { formatSize, pluralize } from "../units.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../../server/config/config.ts";
 import { formatRestorePoint } from "../../server/config/values.ts";
-import { runOffline } from "../offline-command.ts";
+import { runOffline, withTunedHeap } from "../offline-command.ts";
 import { formatTime } from "../../lib/time.nodejs.ts";
 import type { RestoreOptions } from "../../server/offline/restore.ts";
 
@@ -97,7 +97,7 @@ function describeState(revision: number, keys: number, time: number | null): str
 
 function checkAndPrint(from: string, flags: Flags): Promise<void> {
   return runOffline(flags, async (output) => {
-    const { readRestorable } = await import("../../server/offline/restore.ts");
+    const { readRestorable } = await withTunedHeap(import("../../server/offline/restore.ts"));
     const content = await withProgress(flags, (options) => readRestorable(from, options));
     content.close?.();
     const { file, time = null } = content;
@@ -123,7 +123,7 @@ function pointOf({ to = "latest" }: Flags, index: number): string {
 function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<void> {
   return runOffline(flags, async (output) => {
     // Imported here, as the other commands start faster without it.
-    const { restore } = await import("../../server/offline/restore.ts");
+    const { restore } = await withTunedHeap(import("../../server/offline/restore.ts"));
     const { name, dataDir } = config;
     const restored = await withProgress(flags, (options) => restore(from, config, options));
     const { file, cluster, revision, compactRevision, keys, index, time = null } = restored;
