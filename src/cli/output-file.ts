@@ -1,6 +1,6 @@
 /** Writes large output to standard output, or to a file that appears only when it is durable. */
 import { fstatSync, lstatSync, statSync } from "node:fs";
-import { open, rename, rm, stat } from "node:fs/promises";
+import { type FileHandle, open, rename, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { syncDirectory } from "../lib/files.nodejs.ts";
 import { describeFsError } from "../core/storage/files.nodejs.ts";
@@ -9,6 +9,8 @@ import { CommandError, EXIT } from "./exit.ts";
 export type WriteChunk = (chunk: Uint8Array) => Promise<void>;
 
 const STDOUT = 1;
+/** Each write passes through the thread pool, which costs more than a copy of a small chunk. */
+const WRITE_BYTES = 1024 * 1024;
 
 /** Whether a command's report would end up in the data that it writes to this path. */
 export function isStandardOutput(file: string): boolean {
@@ -38,8 +40,10 @@ export async function writeOutputFile<Result>(
     isDirect ? open(file, "w") : open(temporary, "wx", 0o600),
   );
   try {
-    const result = await produce((chunk) => withWriteErrors(file, () => handle.writeFile(chunk)));
+    const writer = new BufferedWriter(handle);
+    const result = await produce((chunk) => withWriteErrors(file, () => writer.write(chunk)));
     await withWriteErrors(file, async () => {
+      await writer.flush();
       if (isDirect) return;
       await handle.sync();
       await rename(temporary, file);
@@ -49,6 +53,32 @@ export async function writeOutputFile<Result>(
   } finally {
     await handle.close();
     if (!isDirect) await rm(temporary, { force: true });
+  }
+}
+
+/** Joins chunks into large writes. Each call must end before the next one begins. */
+class BufferedWriter {
+  readonly #handle: FileHandle;
+  readonly #buffer = new Uint8Array(WRITE_BYTES);
+  #length = 0;
+
+  constructor(handle: FileHandle) {
+    this.#handle = handle;
+  }
+
+  async write(chunk: Uint8Array): Promise<void> {
+    for (let at = 0; at < chunk.length; ) {
+      const part = chunk.subarray(at, at + WRITE_BYTES - this.#length);
+      this.#buffer.set(part, this.#length);
+      this.#length += part.length;
+      at += part.length;
+      if (this.#length === WRITE_BYTES) await this.flush();
+    }
+  }
+
+  async flush(): Promise<void> {
+    await this.#handle.writeFile(this.#buffer.subarray(0, this.#length));
+    this.#length = 0;
   }
 }
 

@@ -5,7 +5,7 @@ import { integerParser, readName } from "../argument-parsers.ts";
 import { explainSpace, spaceOfCluster } from "../du-space.ts";
 import { identityOption, requireBackupForIdentity } from "../global-options.ts";
 import { checkArguments } from "../input.ts";
-import { runOffline } from "../offline-command.ts";
+import { runOffline, withTunedHeap } from "../offline-command.ts";
 import { displayValue, type Output } from "../output.ts";
 import { type CommonOptions, warn, warnIfEmpty, withExamples, withSession } from "../session.ts";
 import { pluralize, formatSize } from "../units.ts";
@@ -52,7 +52,7 @@ export function addDuCommand(program: Command): void {
     return runOffline(flags, async (output) => {
       checkArguments();
       // Imported here, as the other commands start faster without it.
-      const { usageOfFile } = await import("../du-file.ts");
+      const { usageOfFile } = await withTunedHeap(import("../du-file.ts"));
       const { usage, space } = await usageOfFile(file, identity, query);
       await printUsage(usage, output);
       explainSpace(space, isOverview(output));

@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { outputOption } from "../global-options.ts";
-import { runOffline } from "../offline-command.ts";
+import { runOffline, withTunedHeap } from "../offline-command.ts";
 import type { Output, OutputFlags } from "../output.ts";
 import { isStandardOutput, type WriteChunk, writeOutputFile } from "../output-file.ts";
 import { Progress } from "../progress.ts";
@@ -47,7 +47,9 @@ async function saveSnapshot(file: string, dataDirs: string[], output: Output): P
     configuredMemberName: nameIn,
     readNewestState,
   } = await import("../../server/offline/stopped-members.ts");
-  const { etcdSnapshot, passwordWarning } = await import("../../etcd/files/snapshot-writer.ts");
+  const { etcdSnapshot, passwordWarning } = await withTunedHeap(
+    import("../../etcd/files/snapshot-writer.ts"),
+  );
   const { member, store, unchecked } = await readNewestState(dataDirs);
   const state = store.freeze();
   const bytes = await interruptible((signal) => {

@@ -5,7 +5,7 @@ import { identityOption, outputOption } from "../global-options.ts";
 import { printEtcdSnapshotReport } from "../inspect/etcd-output.ts";
 import type { OutputFlags } from "../output.ts";
 import { integerParser } from "../argument-parsers.ts";
-import { runOffline } from "../offline-command.ts";
+import { runOffline, withTunedHeap } from "../offline-command.ts";
 
 /** How many entries are shown without --from. */
 const ENTRIES = 20;
@@ -72,7 +72,7 @@ export function addInspectCommand(program: Command): void {
           if (report.problem !== null) process.exitCode = EXIT.no;
           return;
         }
-        const { inspectBackup, isBackupFile } = await import("../inspect/backup.ts");
+        const { inspectBackup, isBackupFile } = await withTunedHeap(import("../inspect/backup.ts"));
         if (isBackupFile(path)) {
           refuseEntries();
           return inspectBackup(path, identity, output);
