@@ -13,8 +13,9 @@ const HIGH = Int32Array.from(TABLE, (crc) => Number(BigInt.asIntN(32, crc >> 32n
 export function crc64(crc: bigint, bytes: Uint8Array): bigint {
   let low = Number(BigInt.asIntN(32, crc));
   let high = Number(BigInt.asIntN(32, crc >> 32n));
-  for (const byte of bytes) {
-    const index = (low ^ byte) & 0xff;
+  // An iterator would allocate an object for each byte until V8 has optimized the function.
+  for (let at = 0; at < bytes.length; at++) {
+    const index = (low ^ (bytes[at] ?? 0)) & 0xff;
     low = ((low >>> 8) | (high << 24)) ^ (LOW[index] ?? 0);
     high = (high >>> 8) ^ (HIGH[index] ?? 0);
   }

@@ -16,9 +16,9 @@ const STRING_BYTES_MAX = 2 ** 32;
 /** A streaming reader. Every read rejects with MalformedError if the file is truncated. */
 export class RdbReader {
   readonly #source: AsyncIterator<Uint8Array>;
-  #rest: Buffer = Buffer.alloc(0);
-  /** The current chunk, whose unread part is `#rest`. `#crc` covers all earlier chunks. */
+  /** The current chunk, whose unread part begins at `#at`. `#crc` covers all earlier chunks. */
   #chunk: Buffer = Buffer.alloc(0);
+  #at = 0;
   #crc = 0n;
 
   constructor(source: AsyncIterable<Uint8Array>) {
@@ -26,19 +26,19 @@ export class RdbReader {
   }
 
   async take(length: number): Promise<Buffer> {
-    if (this.#rest.length < length) await this.#fill(length);
-    const taken = this.#rest.subarray(0, length);
-    this.#rest = this.#rest.subarray(length);
-    return taken;
+    if (this.#at + length > this.#chunk.length) await this.#fill(length);
+    this.#at += length;
+    return this.#chunk.subarray(this.#at - length, this.#at);
   }
 
   /** Returns the checksum of all bytes read so far. */
   checksum(): bigint {
-    return crc64(this.#crc, this.#chunk.subarray(0, this.#chunk.length - this.#rest.length));
+    return crc64(this.#crc, this.#chunk.subarray(0, this.#at));
   }
 
   async byte(): Promise<number> {
-    return (await this.take(1)).readUInt8();
+    if (this.#at === this.#chunk.length) await this.#fill(1);
+    return this.#chunk.readUInt8(this.#at++);
   }
 
   /** Reads a length-encoded unsigned integer. */
@@ -77,8 +77,9 @@ export class RdbReader {
 
   async #fill(length: number): Promise<void> {
     if (length > STRING_BYTES_MAX) throw new MalformedError("a string is too long");
-    const chunks: Uint8Array[] = [this.#rest];
-    for (let have = this.#rest.length; have < length; ) {
+    const rest = this.#chunk.subarray(this.#at);
+    const chunks: Uint8Array[] = [rest];
+    for (let have = rest.length; have < length; ) {
       const next = await this.#source.next();
       if (next.done === true) throw new MalformedError("it is truncated");
       chunks.push(next.value);
@@ -86,7 +87,7 @@ export class RdbReader {
     }
     this.#crc = this.checksum();
     this.#chunk = Buffer.concat(chunks);
-    this.#rest = this.#chunk;
+    this.#at = 0;
   }
 }
 
