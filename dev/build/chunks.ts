@@ -13,7 +13,6 @@ const SERVE = [
   "server/insecure-ports",
   "server/process/lifetime",
   "server/process/log",
-  "server/process/v8-flags",
   "server/serve",
 ];
 /** Each of these takes long to load, together with its imports. */
