@@ -108,7 +108,7 @@ async function runStages(options: StartOptions): Promise<RunningNode> {
   startServing(parts, ports, context);
   const stop = async (): Promise<void> => {
     await shutDown(parts, ports, context);
-    disk.lock.entry.remove();
+    disk.lock.removeEntry();
   };
   return { parts, finished, stop };
 }

@@ -25,9 +25,10 @@ import { checkSameInode, describeFsError } from "./files.nodejs.ts";
 import { StorageError } from "./storage-error.ts";
 
 export interface DirectoryLock {
-  readonly entry: LockEntry;
-  /** Returns an Error if the lock's entry was removed or replaced, and otherwise null. */
+  /** Returns an Error if somebody else has removed or replaced the lock's entry, or else null. */
   lost(): Error | null;
+  /** Removes the entry before the process exits. A lock of `flock` lasts until then. */
+  removeEntry(): void;
   /** Releases the lock. */
   unlock(): Promise<void>;
 }
@@ -44,8 +45,12 @@ const ENTRY_NAME = /^lock-(\d+)-[0-9a-f]{12}(?:\.sock|-(\d+))$/;
 export async function lockDirectory(path: string): Promise<DirectoryLock> {
   const directory = openSync(path, "r");
   let entry: LockEntry | null = null;
-  const unlock = async (): Promise<void> => {
+  const removeOwnEntry = (): void => {
     entry?.remove();
+    entry = null;
+  };
+  const unlock = async (): Promise<void> => {
+    removeOwnEntry();
     closeSync(directory);
   };
   try {
@@ -55,7 +60,8 @@ export async function lockDirectory(path: string): Promise<DirectoryLock> {
     const own = entry.path;
     await checkOtherEntries(path, { own, ino, hasFlock });
     const inode = statSync(own);
-    return { entry, lost: () => checkSameInode(own, inode), unlock };
+    const lost = (): Error | null => (entry === null ? null : checkSameInode(own, inode));
+    return { lost, removeEntry: removeOwnEntry, unlock };
   } catch (cause) {
     await unlock();
     if (cause instanceof StorageError) throw cause;

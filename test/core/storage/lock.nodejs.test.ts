@@ -74,6 +74,12 @@ describe.each([
     await hold();
   });
 
+  test("an entry that its own process has removed does not count as lost", async () => {
+    const lock = await hold();
+    lock.removeEntry();
+    expect({ entries: entries(), lost: lock.lost() }).toEqual({ entries: [], lost: null });
+  });
+
   test("at most one of many concurrent attempts succeeds", async () => {
     const results = await Promise.allSettled(Array.from({ length: 8 }, () => lockDirectory(path)));
     const locks = results.flatMap((each) => (each.status === "fulfilled" ? [each.value] : []));
