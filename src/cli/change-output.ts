@@ -2,15 +2,16 @@
 import type { GoneEvent, PutEvent, WatchEventKind } from "../client/index.ts";
 import { oneLine } from "../lib/text.ts";
 import {
+  addKey,
+  addValue,
   type Colour,
   displayKey,
-  displayValue,
   entryToJson,
-  keyBytes,
-  keyToJson,
+  type Fields,
+  type Formatter,
   type Output,
-  truncate,
-  valueToJson,
+  previewValue,
+  rawKey,
 } from "./output.ts";
 
 export type Change = PutEvent | GoneEvent;
@@ -30,12 +31,17 @@ const COLOURS: Readonly<Record<WatchEventKind, Colour>> = {
   expire: "yellow",
 };
 
-/** A change in each output format. The text is escaped. */
-export function formatChange(event: Change, options: ChangeFormat) {
-  const { previous } = options;
-  const values = [event.type === "put" ? event : null, ...(previous ? [event.previous] : [])];
-  const raw = [event.revision, event.type, keyBytes(event), ...values.map((entry) => entry?.bytes)];
-  return { text: textOf(event, options), data: dataOf(event, previous), raw };
+/** Its `data` is a new object, to which the caller may add fields. */
+interface ChangeFormatter extends Formatter<Change> {
+  readonly data: (event: Change) => Fields;
+}
+
+export function changeFormatter(options: ChangeFormat): ChangeFormatter {
+  return {
+    text: (event) => textOf(event, options),
+    data: (event) => dataOf(event, options.previous),
+    raw: (event) => rawOf(event, options.previous),
+  };
 }
 
 /** Whether the key existed before the change, but the event does not include that value. */
@@ -47,9 +53,8 @@ export function lacksPrevious(event: Change): boolean {
 function textOf(event: Change, { output, previous, hidesValue = false }: ChangeFormat): string {
   const { type, revision } = event;
   const key = displayKey(event);
-  const value =
-    event.type === "put" && !hidesValue ? `  ${truncate(displayValue(event.bytes))}` : "";
-  const before = previous && event.previous ? truncate(displayValue(event.previous.bytes)) : null;
+  const value = event.type === "put" && !hidesValue ? `  ${previewValue(event.bytes)}` : "";
+  const before = previous && event.previous ? previewValue(event.previous.bytes) : null;
   const was = lacksPrevious(event)
     ? "the previous value is unknown"
     : `it was ${before ?? "absent"}`;
@@ -58,13 +63,20 @@ function textOf(event: Change, { output, previous, hidesValue = false }: ChangeF
   return `${at}  ${kind}  ${oneLine(`${key}${value}`)}${previous ? oneLine(`  (${was})`) : ""}`;
 }
 
-function dataOf(event: Change, withPrevious: boolean) {
-  const { type, revision, previous } = event;
-  return {
-    event: type,
-    ...keyToJson(event),
-    ...(event.type === "put" && { ...valueToJson(event.bytes), version: event.version }),
-    revision,
-    ...(withPrevious && { prev: previous === null ? null : entryToJson(previous) }),
-  };
+function dataOf(event: Change, withPrevious: boolean): Fields {
+  const json: Fields = { event: event.type };
+  addKey(json, event);
+  if (event.type === "put") {
+    addValue(json, event);
+    json["version"] = event.version;
+  }
+  json["revision"] = event.revision;
+  if (withPrevious) json["prev"] = event.previous && entryToJson(event.previous);
+  return json;
+}
+
+function rawOf(event: Change, withPrevious: boolean): readonly unknown[] {
+  const value = event.type === "put" ? event.bytes : null;
+  const fields = [event.revision, event.type, rawKey(event), value];
+  return withPrevious ? [...fields, event.previous?.bytes] : fields;
 }

@@ -1,4 +1,5 @@
 /** Formats the output of commands: by default, text at a terminal and JSON in a pipe. */
+import { bufferOf } from "../lib/buffer.nodejs.ts";
 import { escapeCharacter, oneLine } from "../lib/text.ts";
 import { Buffer, isUtf8 } from "node:buffer";
 import { styleText } from "node:util";
@@ -27,7 +28,9 @@ export interface OutputFlags {
   readonly output?: Format | undefined;
 }
 
-type Data = Readonly<Record<string, unknown>>;
+/** JSON that is being built. Assigning its fields is several times faster than spreading them. */
+export type Fields = Record<string, unknown>;
+type Data = Readonly<Fields>;
 
 /** One result of a command in each output format. The text is escaped. */
 export interface Result {
@@ -44,11 +47,39 @@ export interface ListItem {
   readonly raw?: readonly unknown[];
 }
 
+interface MachineFormatter<Item> {
+  readonly data: (item: Item) => Data;
+  readonly raw: (item: Item) => readonly unknown[];
+}
+
+/** Builds the fields of a `Result` separately, so that only the printed format takes time. */
+export interface Formatter<Item> extends MachineFormatter<Item> {
+  readonly text: (item: Item) => string;
+}
+
+/** Like `Formatter`, for the fields of a `ListItem`. */
+export interface ListFormatter<Item> extends MachineFormatter<Item> {
+  readonly row: (item: Item) => Row;
+}
+
 /** The colours of this program, by their names in `node:util`. */
 export type Colour = "bold" | "green" | "red" | "yellow";
 
 /** Longer values are truncated in tables. */
 const VALUE_CHARS_MAX = 60;
+/** This many bytes of any value give more than `VALUE_CHARS_MAX` whole characters. */
+const PREVIEW_BYTES = 4 * VALUE_CHARS_MAX;
+/** Lines are joined into writes of about this size. Several of them fit into a pipe. */
+const WRITE_CHARS = 16 * 1024;
+
+/** For items that already have all formats. */
+const FORMATTED = {
+  text: ({ text }: Pick<Result, "text">): string => text,
+  row: ({ row }: ListItem): Row => row,
+  data: ({ data }: Pick<ListItem, "data">): Data => data,
+  raw: ({ data, raw }: { readonly data: Data; readonly raw?: Result["raw"] | undefined }) =>
+    raw ?? Object.values(data),
+};
 
 export class Output {
   readonly format: Format;
@@ -76,12 +107,17 @@ export class Output {
 
   /** Like `print`, but does not escape `text`, which may have colours. The caller escapes it. */
   printUnescaped(text: string, data: Data, raw?: readonly unknown[]): void {
-    this.#hasPrinted = true;
-    this.#stream.write(`${this.format === "table" ? text : this.#machineReadable(data, raw)}\n`);
+    this.printAll([{ text, data, raw }], FORMATTED);
   }
 
   printResult({ text, data, raw }: Result): void {
     this.printUnescaped(text, data, raw);
+  }
+
+  /** Prints a result for each item. No line is held back for a later call. */
+  printAll<Item>(items: readonly Item[], formatter: Formatter<NoInfer<Item>>): void {
+    if (this.format === "table") this.#writeLines(items, formatter.text);
+    else this.#writeLines(items, (item) => this.#machineReadable(item, formatter));
   }
 
   /** Prints a value alone: as text at a terminal, and byte for byte in a pipe. */
@@ -95,12 +131,17 @@ export class Output {
   }
 
   /** Like `table`, for items that have separate content for each format. */
-  async lines(lines: readonly ListItem[]): Promise<void> {
+  lines(lines: readonly ListItem[]): Promise<void> {
+    return this.list(lines, FORMATTED);
+  }
+
+  /** Like `lines`, for long lists. */
+  async list<Item>(items: readonly Item[], formatter: ListFormatter<NoInfer<Item>>): Promise<void> {
     if (this.format !== "table") {
-      for (const { data, raw } of lines) this.printUnescaped("", data, raw);
-    } else if (lines.length > 0) {
+      this.#writeLines(items, (item) => this.#machineReadable(item, formatter));
+    } else if (items.length > 0) {
       this.#hasPrinted = true;
-      await this.#columns(lines.map(({ row }) => row));
+      await this.#columns(items.map(formatter.row));
     }
   }
 
@@ -122,27 +163,49 @@ export class Output {
     return isColourful ? styleText(colour, text, { validateStream: false }) : text;
   }
 
-  #machineReadable(data: Data, raw: readonly unknown[] | undefined): string {
-    if (this.format === "raw") return (raw ?? Object.values(data)).map(rawField).join("\t");
+  /** Joins the lines, because a system call takes longer than formatting a line. */
+  #writeLines<Item>(items: readonly Item[], lineOf: (item: Item) => string): void {
+    let text = "";
+    for (const item of items) {
+      this.#hasPrinted = true;
+      text += `${lineOf(item)}\n`;
+      if (text.length < WRITE_CHARS) continue;
+      this.#stream.write(text);
+      text = "";
+    }
+    if (text !== "") this.#stream.write(text);
+  }
+
+  #machineReadable<Item>(item: Item, { data, raw }: MachineFormatter<Item>): string {
+    if (this.format === "raw") return raw(item).map(rawField).join("\t");
+    const json = JSON.stringify(data(item));
     // JSON leaves some control characters unescaped.
-    return this.isTerminal ? oneLine(JSON.stringify(data)) : JSON.stringify(data);
+    return this.isTerminal ? oneLine(json) : json;
   }
 
   async #columns(rows: readonly Row[]): Promise<void> {
     // Imported here, because it is slow to load.
     const { default: widthOf } = await import("string-width");
-    const names = [...new Set(rows.flatMap((row) => Object.keys(row)))];
-    const cells = [
-      names.map((name) => name.toUpperCase()),
-      ...rows.map((row) => names.map((name) => oneLine(String(row[name] ?? "-")))),
-    ];
-    const widths = names.map((_, at) => Math.max(...cells.map((line) => widthOf(line[at] ?? ""))));
-    const pad = (cell: string, at: number) => cell + " ".repeat((widths[at] ?? 0) - widthOf(cell));
-    for (const [at, line] of cells.entries()) {
-      const text = line.map(pad).join("  ");
-      this.#stream.write(`${at === 0 ? this.colourize("bold", text.trimEnd()) : text.trimEnd()}\n`);
-    }
+    const columns = new Set<string>();
+    for (const row of rows) for (const name in row) columns.add(name);
+    const names = [...columns];
+    const cellOf = (text: string) => ({ text, width: widthOf(text) });
+    const head = names.map((name) => cellOf(name.toUpperCase()));
+    const body = rows.map((row) => names.map((name) => cellOf(oneLine(String(row[name] ?? "-")))));
+    const lines = [head, ...body];
+    const widths = names.map((_, at) => Math.max(...lines.map((line) => line[at]?.width ?? 0)));
+    this.#writeLines(lines, (line) => {
+      const padded = line.map(
+        ({ text, width }, at) => text + " ".repeat((widths[at] ?? 0) - width),
+      );
+      const text = padded.join("  ").trimEnd();
+      return line === head ? this.colourize("bold", text) : text;
+    });
   }
+}
+
+export function resultOf<Item>(item: Item, { text, data, raw }: Formatter<Item>): Result {
+  return { text: text(item), data: data(item), raw: raw(item) };
 }
 
 /**
@@ -156,17 +219,27 @@ function rawField(value: unknown): string {
   if (value === null || value === undefined) return "";
   if (value instanceof Uint8Array) return escapeBytes(value);
   const text = typeof value === "string" ? value : JSON.stringify(value);
-  return oneLine(text.replaceAll("\\", "\\\\"));
+  return oneLine(escapeBackslashes(text));
+}
+
+function escapeBackslashes(text: string): string {
+  return text.replaceAll("\\", "\\\\");
 }
 
 /** Writes bytes as one line of text, from which they can be recovered. */
 export function escapeBytes(bytes: Uint8Array): string {
-  const doubled = Buffer.from(bytes).toString("latin1").replaceAll("\\", "\\\\");
-  return oneLine(displayValue(Buffer.from(doubled, "latin1")));
+  const text = decodeUtf8(bytes);
+  if (text !== null) return oneLine(escapeBackslashes(text));
+  return oneLine(escapeNonAscii(escapeBackslashes(bufferOf(bytes).toString("latin1"))));
 }
 
 export function keyBytes({ key, keyEncoding }: NamedKey): Uint8Array {
   return Buffer.from(key, keyEncoding);
+}
+
+/** A key for the raw format. Text needs no conversion. */
+export function rawKey(named: NamedKey): string | Uint8Array {
+  return named.keyEncoding === "base64" ? keyBytes(named) : named.key;
 }
 
 /** A key for a table, in which base64 would look like another key. */
@@ -181,55 +254,70 @@ export function escapeForTerminal(text: string): string {
 
 /** The text of a value. If it is not UTF-8, each byte outside ASCII is written as `\xff`. */
 export function displayValue(bytes: Uint8Array): string {
-  const escaped = (byte: string) => `\\x${byte.charCodeAt(0).toString(16)}`;
-  return (
-    decodeUtf8(bytes) ??
-    Buffer.from(bytes)
-      .toString("latin1")
-      .replace(/[\x80-\xff]/g, escaped)
-  );
+  return decodeUtf8(bytes) ?? escapeNonAscii(bufferOf(bytes).toString("latin1"));
+}
+
+/** The truncated `displayValue`. It converts only the start of a long value. */
+export function previewValue(bytes: Uint8Array): string {
+  const encoding = isUtf8(bytes) ? "utf8" : "latin1";
+  const start = bufferOf(bytes).toString(encoding, 0, PREVIEW_BYTES);
+  return truncate(encoding === "utf8" ? start : escapeNonAscii(start));
+}
+
+function escapeNonAscii(byteString: string): string {
+  return byteString.replace(/[\x80-\xff]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16)}`);
 }
 
 /** A key with its exact value, for JSON. */
-export function entryToJson(entry: Entry, { keysOnly = false } = {}) {
-  return {
-    ...keyToJson(entry),
-    ...(!keysOnly && valueToJson(entry.bytes)),
-    version: entry.version,
-    revision: entry.modRevision,
-    ...(entry.lease !== undefined && { lease: entry.lease }),
-    ...(entry.ttlMs !== undefined && { ttl_ms: entry.ttlMs }),
-  };
+export function entryToJson(entry: Entry, { keysOnly = false } = {}): Data {
+  const json: Fields = {};
+  addKey(json, entry);
+  if (!keysOnly) addValue(json, entry);
+  json["version"] = entry.version;
+  json["revision"] = entry.modRevision;
+  if (entry.lease !== undefined) json["lease"] = entry.lease;
+  if (entry.ttlMs !== undefined) json["ttl_ms"] = entry.ttlMs;
+  return json;
 }
 
-/** The name of a key for JSON, in base64 if it is not UTF-8. */
-export function keyToJson({ key, keyEncoding }: NamedKey) {
-  return { key, ...(keyEncoding === "base64" && { key_encoding: keyEncoding }) };
+/** Adds the name of a key, in base64 if it is not UTF-8. */
+export function addKey(json: Fields, { key, keyEncoding }: NamedKey): void {
+  json["key"] = key;
+  if (keyEncoding === "base64") json["key_encoding"] = keyEncoding;
+}
+
+/** Adds the value of a key, as `valueToJson` gives it. */
+export function addValue(json: Fields, entry: Entry): void {
+  if (isUtf8(entry.bytes)) json["value"] = entry.value;
+  else Object.assign(json, valueToJson(entry.bytes));
 }
 
 /** A value for JSON, in base64 if it is not UTF-8. */
 export function valueToJson(bytes: Uint8Array): { value: string; encoding?: "base64" } {
   const text = decodeUtf8(bytes);
   if (text !== null) return { value: text };
-  return { value: Buffer.from(bytes).toString("base64"), encoding: "base64" };
+  return { value: bufferOf(bytes).toString("base64"), encoding: "base64" };
 }
 
 /** Decodes UTF-8. Returns null if the bytes are invalid. */
 export function decodeUtf8(bytes: Uint8Array): string | null {
-  return isUtf8(bytes) ? Buffer.from(bytes).toString() : null;
+  return isUtf8(bytes) ? bufferOf(bytes).toString() : null;
 }
 
-/** Formats an entry as a list item. `ttl` adds the remaining TTL, which JSON always includes. */
-export function entryToListItem(entry: Entry, { keysOnly = false, ttl = false } = {}): ListItem {
-  const { version, modRevision: revision, ttlMs = null } = entry;
+/** Formats entries as list items. `ttl` adds the remaining TTL, which JSON always includes. */
+export function entryFormatter({ keysOnly = false, ttl = false }): ListFormatter<Entry> {
   return {
-    row: {
-      key: displayKey(entry),
-      ...(!keysOnly && { value: truncate(displayValue(entry.bytes)), version, revision }),
-      ...(ttl && { ttl: ttlMs === null ? null : formatTimeLeft(ttlMs) }),
+    row: (entry) => {
+      const { bytes, version, modRevision: revision, ttlMs } = entry;
+      const key = displayKey(entry);
+      const row = keysOnly ? { key } : { key, value: previewValue(bytes), version, revision };
+      return ttl ? { ...row, ttl: ttlMs === undefined ? null : formatTimeLeft(ttlMs) } : row;
     },
-    data: entryToJson(entry, { keysOnly }),
-    raw: [keyBytes(entry), ...(keysOnly ? [] : [entry.bytes]), ...(ttl ? [ttlMs] : [])],
+    data: (entry) => entryToJson(entry, { keysOnly }),
+    raw: (entry) => {
+      const fields = keysOnly ? [rawKey(entry)] : [rawKey(entry), entry.bytes];
+      return ttl ? [...fields, entry.ttlMs] : fields;
+    },
   };
 }
 

@@ -24,6 +24,16 @@ export function formatTime(time: number): string {
   return new Date(time).toISOString().replace(/\.\d+Z$/, "Z");
 }
 
+/** Wraps a format that omits fractions of a second, so that a run of times in one calls it once. */
+export function oncePerSecond(format: (time: number) => string): (time: number) => string {
+  let last = { second: Number.NaN, text: "" };
+  return (time) => {
+    const second = Math.floor(time / 1_000);
+    if (second !== last.second) last = { second, text: format(time) };
+    return last.text;
+  };
+}
+
 /** RFC 3339 in UTC, with milliseconds unless they are zero. */
 export function formatExactTime(time: number): string {
   return new Date(time).toISOString().replace(".000Z", "Z");

@@ -21,6 +21,6 @@ test("--since takes a revision, and refuses a time that the backup cannot resolv
 
   const since = (point) => backupHistory(file, undefined, { key: "k", since: point });
   const { changes } = await since({ revision: store.revision - 1 });
-  expect(await Array.fromAsync(changes)).toMatchObject([{ revision: store.revision }]);
+  expect(await Array.fromAsync(changes)).toMatchObject([[{ revision: store.revision }]]);
   await expect(since({ at: new Date() })).rejects.toThrow("has no times: use a revision");
 });

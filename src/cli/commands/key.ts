@@ -1,7 +1,7 @@
 /** `quorate get`, `put` and `increment`. */
 import { type Command, Option } from "commander";
 import type { Entry, PutOptions, ReadOptions, Value } from "../../client/index.ts";
-import { entryToJson, entryToListItem, displayValue, valueToJson } from "../output.ts";
+import { entryFormatter, entryToJson, displayValue, valueToJson } from "../output.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { withRawOption } from "../global-options.ts";
 import { readStandardInput } from "../input.ts";
@@ -126,9 +126,10 @@ async function get(
     const when = past === undefined ? "" : ` at ${past}`;
     throw new CommandError(`there is no key ${key}${when}`, EXIT.no);
   }
-  if (ttl) await output.lines([entryToListItem(found, { ttl })]);
+  if (ttl) await output.list([found], entryFormatter({ ttl }));
   else if (output.format === "raw") output.value(found.bytes);
-  else output.print(displayValue(found.bytes), entryToJson(found));
+  else if (output.format === "json") output.print("", entryToJson(found));
+  else output.print(displayValue(found.bytes), {});
 }
 
 async function put(
@@ -151,7 +152,9 @@ async function put(
     revision,
     ...(before !== undefined && { prev: before === null ? null : entryToJson(before) }),
   };
-  const text = `${key} is set: version ${version}, revision ${revision}${previousText(before)}`;
+  // Escaping a large previous value is slow, and only the table shows this text.
+  const was = output.format === "table" ? previousText(before) : "";
+  const text = `${key} is set: version ${version}, revision ${revision}${was}`;
   output.print(text, data, before ? [revision, before.bytes] : [revision]);
 }
 

@@ -1,8 +1,8 @@
 /** `quorate list`: lists keys in byte order. */
 import { Buffer } from "node:buffer";
 import { type Command, Option } from "commander";
-import type { ListOptions, Page } from "../../client/index.ts";
-import { entryToListItem, type ListItem } from "../output.ts";
+import type { Entry, ListOptions, Page } from "../../client/index.ts";
+import { entryFormatter, type ListFormatter } from "../output.ts";
 import { readName, integerParser } from "../argument-parsers.ts";
 import {
   type CommonOptions,
@@ -23,6 +23,9 @@ interface ListFlags extends CommonOptions {
   readonly revision?: number;
   readonly at?: Date;
 }
+
+/** A key, or the prefix of a delimiter group. */
+type Line = Entry | string;
 
 /** The largest page of the HTTP API. */
 const PAGE_MAX = 1_000;
@@ -70,12 +73,13 @@ async function list(
     return output.print(String(count), { count });
   }
   const options: ListOptions = { prefix, reverse, keysOnly, delimiter, revision, at };
+  const formatter = lineFormatter(entryFormatter({ keysOnly, ttl }));
   let cursor: string | undefined;
   let left = limit;
   do {
     const page = await client.list({ ...options, limit: Math.min(left, PAGE_MAX), cursor });
-    const lines = linesOf(page, { keysOnly, reverse, ttl });
-    await output.lines(lines);
+    const lines = linesOf(page, { reverse });
+    await output.list(lines, formatter);
     left -= lines.length;
     cursor = left > 0 ? (page.cursor ?? undefined) : undefined;
   } while (cursor !== undefined);
@@ -85,17 +89,19 @@ async function list(
 /** Merges the keys and delimiter groups of a page into one sorted list. */
 function linesOf(
   { items, prefixes }: Page,
-  { reverse, ...shown }: Readonly<Record<"keysOnly" | "reverse" | "ttl", boolean>>,
-): ListItem[] {
-  const keys = items.map((entry) => ({
-    place: Buffer.from(entry.key, entry.keyEncoding),
-    ...entryToListItem(entry, shown),
-  }));
-  const groups = prefixes.map((prefix) => ({
-    place: Buffer.from(prefix),
-    row: { key: prefix },
-    data: { prefix },
-  }));
+  { reverse }: { readonly reverse: boolean },
+): readonly Line[] {
+  if (prefixes.length === 0) return items;
+  const keys = items.map((line) => ({ line, place: Buffer.from(line.key, line.keyEncoding) }));
+  const groups = prefixes.map((line) => ({ line, place: Buffer.from(line) }));
   const sorted = [...keys, ...groups].sort((one, other) => Buffer.compare(one.place, other.place));
-  return reverse ? sorted.reverse() : sorted;
+  return (reverse ? sorted.reverse() : sorted).map(({ line }) => line);
+}
+
+function lineFormatter({ row, data, raw }: ListFormatter<Entry>): ListFormatter<Line> {
+  return {
+    row: (line) => (typeof line === "string" ? { key: line } : row(line)),
+    data: (line) => (typeof line === "string" ? { prefix: line } : data(line)),
+    raw: (line) => (typeof line === "string" ? [line] : raw(line)),
+  };
 }

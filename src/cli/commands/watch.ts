@@ -1,7 +1,7 @@
 /** `quorate watch`: prints changes as they happen, or runs a program for each of them. */
 import { Argument, type Command, Option } from "commander";
 import type { WatchEvent, WatchEventKind, WatchOptions } from "../../client/index.ts";
-import { formatChange } from "../change-output.ts";
+import { changeFormatter } from "../change-output.ts";
 import { problemOfChange, type VariableOptions, variablesOf } from "../child/change-variables.ts";
 import { runProgram, splitAtDashes } from "../child/run-program.ts";
 import type { Output } from "../output.ts";
@@ -160,7 +160,7 @@ function optionsFrom(before: readonly string[], flags: WatchFlags): WatchOptions
 /** Prints one event. Omits `progress` events, which only mark a resume point. */
 function print(event: WatchEvent, output: Output, { previous = false }: WatchOptions): void {
   if ("key" in event) {
-    output.printResult(formatChange(event, { output, previous }));
+    output.printAll([event], changeFormatter({ output, previous }));
   } else if (event.type !== "progress" && output.format === "json") {
     output.print("", { event: event.type, revision: event.revision });
   }

@@ -58,12 +58,12 @@ export async function backupHistory(
   };
   // The store forgets the time of a revision before its change is printed.
   const times = new WeakMap<Change, number | null>();
-  async function* changes(): AsyncGenerator<Change, void> {
+  async function* changes(): AsyncGenerator<readonly Change[], void> {
     for await (const { step, after } of unseen(steps, startOf, timeOf)) {
       for (const event of eventsIn(step, after, query)) {
         const change = changeOf(event, query);
         times.set(change, timeOf(step, change.revision));
-        yield change;
+        yield [change];
       }
     }
   }

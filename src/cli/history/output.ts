@@ -8,12 +8,12 @@ import {
   type KeyVersion,
   LOCKS_PREFIX,
 } from "../../client/lock-renewals.ts";
-import { formatTime } from "../../lib/time.nodejs.ts";
+import { formatTime, oncePerSecond } from "../../lib/time.nodejs.ts";
 import type { HistoryQuery, HistorySource } from "./sources.ts";
-import { displayKey, type Output } from "../output.ts";
+import { displayKey, type Formatter, type Output, resultOf } from "../output.ts";
 import { warn, warnIfEmpty } from "../session.ts";
 import { formatLocalTime } from "../times.ts";
-import { type Change, formatChange } from "../change-output.ts";
+import { type Change, changeFormatter } from "../change-output.ts";
 
 interface HistoryOptions extends HistoryQuery {
   readonly limit?: number;
@@ -27,6 +27,12 @@ interface Row {
   readonly lastKey: string;
 }
 
+interface TimedRow {
+  readonly row: Row;
+  /** In Unix milliseconds; null if unknown. */
+  readonly time: number | null;
+}
+
 /** In the table, more deletions than this in one revision are one row. */
 const LISTED_DELETES_MAX = 5;
 /** The number of revisions whose times one request can ask for. */
@@ -38,39 +44,34 @@ export async function printHistory(
   { key: only, prefix, limit, since, prev: previous = false, diff = false }: HistoryOptions,
 ): Promise<void> {
   const diffs = diff ? await import("../unified-diff.ts") : null;
+  const formatter = rowFormatter(output, { previous, diff });
   const print = async (rows: readonly Row[]): Promise<void> => {
     const times = await source.timesOf(rows.map(({ change }) => change));
-    const width = formatLocalTime(Date.now()).length;
-    for (const [at, { change, count, lastKey }] of rows.entries()) {
-      const key = `${count} keys, from ${displayKey(change)} to ${lastKey}`;
-      const shown: Change = count === 1 ? change : { ...change, key, keyEncoding: "utf8" };
-      const options = { output, previous: previous && count === 1, hidesValue: diff };
-      const { text, data, raw } = formatChange(shown, options);
-      const time = times[at] ?? null;
-      const [local, utc] = time === null ? ["-", null] : [formatLocalTime(time), formatTime(time)];
-      const result = {
-        text: `${local.padEnd(width)} ${text}`,
-        data: { ...data, time: utc },
-        raw: [utc, ...raw],
-      };
-      if (diffs === null) output.printResult(result);
-      else await diffs.printWithDiff(output, result, diffs.diffOfChange(change));
+    const timed = rows.map((row, at) => ({ row, time: times[at] ?? null }));
+    if (diffs === null) return output.printAll(timed, formatter);
+    for (const each of timed) {
+      const lines = diffs.diffOfChange(each.row.change);
+      await diffs.printWithDiff(output, resultOf(each, formatter), lines);
     }
   };
   const isTable = output.format === "table";
+  const skipsRenewals = isTable && hidesRenewals({ prefix });
   let renewals = 0;
-  const changes =
-    isTable && hidesRenewals({ prefix })
-      ? withoutRenewals(source, () => renewals++)
-      : source.changes;
+  const isShown = (change: Change): boolean => {
+    const isHidden = skipsRenewals && renewsLock(change);
+    if (isHidden) renewals++;
+    return !isHidden;
+  };
   const keepsLast = limit !== undefined && since === undefined;
   let rows: Row[] = [];
   let total = 0;
-  for await (const row of rowsOf(changes, isTable && !diff)) {
-    rows.push(row);
-    if (keepsLast && rows.length > 2 * limit) rows = rows.slice(-limit);
-    if (!keepsLast && ++total === limit) break;
-    if (!keepsLast && rows.length === BATCH_ROWS) await print(rows.splice(0));
+  reading: for await (const group of rowsOf(source.changes, isShown, isTable && !diff)) {
+    for (const row of group) {
+      rows.push(row);
+      if (keepsLast && rows.length > 2 * limit) rows = rows.slice(-limit);
+      if (!keepsLast && ++total === limit) break reading;
+      if (!keepsLast && rows.length === BATCH_ROWS) await print(rows.splice(0));
+    }
   }
   if (keepsLast) rows = rows.slice(-limit);
   while (rows.length > 0) await print(rows.splice(0, BATCH_ROWS));
@@ -82,14 +83,29 @@ export async function printHistory(
   warnIfEmpty(output, `there are no such changes in the history${advice}`);
 }
 
-async function* withoutRenewals(
-  source: HistorySource,
-  onRenewal: () => void,
-): AsyncGenerator<Change, void> {
-  for await (const change of source.changes) {
-    if (renewsLock(change)) onRenewal();
-    else yield change;
-  }
+function rowFormatter(
+  output: Output,
+  { previous, diff }: Readonly<Record<"previous" | "diff", boolean>>,
+): Formatter<TimedRow> {
+  const single = changeFormatter({ output, previous, hidesValue: diff });
+  const joined = changeFormatter({ output, previous: false });
+  const [localTime, utcTime] = [oncePerSecond(formatLocalTime), oncePerSecond(formatTime)];
+  const width = formatLocalTime(Date.now()).length;
+  const textOf = ({ change, count, lastKey }: Row): string => {
+    if (count === 1) return single.text(change);
+    const key = `${count} keys, from ${displayKey(change)} to ${lastKey}`;
+    return joined.text({ ...change, key, keyEncoding: "utf8" });
+  };
+  return {
+    text: ({ row, time }) =>
+      `${(time === null ? "-" : localTime(time)).padEnd(width)} ${textOf(row)}`,
+    data: ({ row, time }) => {
+      const json = single.data(row.change);
+      json["time"] = time === null ? null : utcTime(time);
+      return json;
+    },
+    raw: ({ row, time }) => [time === null ? null : utcTime(time), ...single.raw(row.change)],
+  };
 }
 
 function renewsLock(change: Change): boolean {
@@ -102,24 +118,34 @@ function versionOf({ bytes, lease }: Entry): KeyVersion {
   return { value: bufferOf(bytes).toString("latin1"), lease };
 }
 
+/** Each group examines its changes on demand, so that `isShown` sees none after the last row. */
 async function* rowsOf(
   changes: HistorySource["changes"],
+  isShown: (change: Change) => boolean,
   joinsDeletes: boolean,
-): AsyncGenerator<Row> {
+): AsyncGenerator<Iterable<Row>, void> {
   const single = (change: Change): Row => ({ change, count: 1, lastKey: change.key });
   /** The first deletions of the current run. */
   let run: Change[] = [];
   let [count, lastKey] = [0, ""];
   const rowsOfRun = ([change]: readonly Change[]): Row[] =>
     change !== undefined && count > run.length ? [{ change, count, lastKey }] : run.map(single);
-  for await (const change of changes) {
-    if (change.revision !== run[0]?.revision || change.type !== run[0].type) {
-      yield* rowsOfRun(run);
-      [run, count] = [[], 0];
+  function* rowsOfGroup(group: readonly Change[]): Generator<Row, void> {
+    for (const change of group) {
+      if (!isShown(change)) continue;
+      const [first] = run;
+      if (
+        first !== undefined &&
+        (change.revision !== first.revision || change.type !== first.type)
+      ) {
+        yield* rowsOfRun(run);
+        [run, count] = [[], 0];
+      }
+      if (!joinsDeletes || change.type === "put") yield single(change);
+      else if (++count <= LISTED_DELETES_MAX) run.push(change);
+      lastKey = displayKey(change);
     }
-    if (!joinsDeletes || change.type === "put") yield single(change);
-    else if (++count <= LISTED_DELETES_MAX) run.push(change);
-    lastKey = displayKey(change);
   }
-  yield* rowsOfRun(run);
+  for await (const group of changes) yield rowsOfGroup(group);
+  yield rowsOfRun(run);
 }

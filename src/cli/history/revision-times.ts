@@ -33,7 +33,12 @@ export async function timesOf(
   caller: Caller,
   revisions: readonly number[],
 ): Promise<(number | null)[]> {
-  const path = `/v1/history?revisions=${revisions.join()}`;
+  // The changes of a transaction share their revision.
+  const distinct = [...new Set(revisions)];
+  const path = `/v1/history?revisions=${distinct.join()}`;
   const { times } = await caller.call<HistoryJson>({ kind: "read", method: "GET", path });
-  return times.map(({ time }) => (time === null ? null : Date.parse(time)));
+  const parsed = new Map(
+    times.map(({ time }, at) => [distinct[at], time === null ? null : Date.parse(time)]),
+  );
+  return revisions.map((revision) => parsed.get(revision) ?? null);
 }

@@ -2,6 +2,7 @@
 import type { RestorePoint } from "../../backup/reading/backup-content.ts";
 import { QuorateError } from "../../client/error.ts";
 import { hidesRenewals } from "../../client/lock-renewals.ts";
+import { batchesOf, checkOptions } from "../../client/watch.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { historyAt, timesOf } from "./revision-times.ts";
 import { type Session, warn } from "../session.ts";
@@ -17,31 +18,46 @@ export interface HistoryQuery {
 }
 
 export interface HistorySource {
-  /** In revision order. They have their previous values if `prev` or the renewals need them. */
-  readonly changes: AsyncIterable<Change>;
+  /**
+   * In revision order, and in groups, because each `await` takes time. They have their previous
+   * values if `prev` or the renewals need them.
+   */
+  readonly changes: AsyncIterable<readonly Change[]>;
   /** The times of up to 400 changes, in Unix milliseconds; null if unknown. */
   timesOf(changes: readonly Change[]): Promise<readonly (number | null)[]>;
 }
 
 /** Rejects with QuorateError. */
 export async function clusterHistory(
-  { client, caller, output }: Session,
+  { caller, output }: Session,
   { key, prefix, since, to, prev }: HistoryQuery,
 ): Promise<HistorySource> {
   const { revision: last, oldest_revision: oldest } = await historyAt(caller, to);
   const wanted = since && (await historyAt(caller, since).catch(nullIfCompacted));
   const start = startAfter(wanted === null ? null : wanted?.revision, oldest);
   const previous = prev === true || (output.format === "table" && hidesRenewals({ prefix }));
-  async function* changesAfter(revision: number): AsyncGenerator<Change, void> {
-    for await (const event of client.watch({ key, prefix, since: revision, previous })) {
-      if (event.type === "reset") {
-        throw new CommandError("the history was compacted meanwhile: try again", EXIT.failed);
+  async function* changesAfter(revision: number): AsyncGenerator<readonly Change[], void> {
+    const options = { key, prefix, since: revision, previous };
+    checkOptions(options);
+    const ending = new AbortController();
+    const batches = batchesOf(caller, { ...options, signal: ending.signal });
+    try {
+      for (let next = await batches.next(); !next.done; next = await batches.next()) {
+        const { events } = next.value;
+        if (events.some(({ type }) => type === "reset")) {
+          throw new CommandError("the history was compacted meanwhile: try again", EXIT.failed);
+        }
+        if (next.value.revision > last) return;
+        yield events.filter((event) => "key" in event);
+        if (next.value.revision === last) return;
       }
-      if (event.revision > last || (event.type === "progress" && event.revision === last)) return;
-      if ("key" in event) yield event;
+    } finally {
+      // A stream that ends without an abort would make the caller leave its node.
+      ending.abort();
+      await batches.return();
     }
   }
-  async function* changes(): AsyncGenerator<Change, void> {
+  async function* changes(): AsyncGenerator<readonly Change[], void> {
     try {
       yield* changesAfter(start);
     } catch (error) {
