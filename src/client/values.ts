@@ -55,20 +55,56 @@ export interface EntryJson extends KeyJson, MetadataJson {
   readonly ttl_ms?: number;
 }
 
+type Writable<Fields> = { -readonly [Name in keyof Fields]: Fields[Name] };
+
 /** The `bytes` of every entry that was listed without its value. */
 export const OMITTED_BYTES = Buffer.alloc(0);
 
+/** From this size on, the text of a binary value is decoded only if a program reads it. */
+const DEFERRED_BYTES_MIN = 4 * 1024;
+
 export function entryFromJson(json: EntryJson): Entry {
-  const { value = "", encoding = "utf8", lease, ttl_ms } = json;
+  const { key, key_encoding: keyEncoding = "utf8", value = "", encoding = "utf8" } = json;
+  const { version, create_revision: createRevision, mod_revision: modRevision } = json;
   const bytes = json.value === undefined ? OMITTED_BYTES : Buffer.from(value, encoding);
-  return {
-    ...namedKeyFromJson(json),
-    value: encoding === "utf8" ? value : bytes.toString("utf8"),
+  // Spreading the parts would take several times as long, which shows in a long list.
+  const entry: Writable<Entry> = {
+    key,
+    keyEncoding,
+    value,
     bytes,
-    ...metadataFromJson(json),
-    ...(lease !== undefined && { lease }),
-    ...(ttl_ms !== undefined && { ttlMs: ttl_ms }),
+    version,
+    createRevision,
+    modRevision,
   };
+  if (json.lease !== undefined) entry.lease = json.lease;
+  if (json.ttl_ms !== undefined) entry.ttlMs = json.ttl_ms;
+  if (encoding === "utf8") return entry;
+  if (bytes.length < DEFERRED_BYTES_MIN) entry.value = bytes.toString("utf8");
+  else Object.defineProperty(entry, "value", deferredText(value));
+  return entry;
+}
+
+/**
+ * A property that acts like a plain field. Decoding bytes that are not UTF-8 takes longer than
+ * fetching them. It does not use the entry's `bytes`, which a program may have overwritten.
+ */
+function deferredText(base64: string): PropertyDescriptor {
+  const field = { enumerable: true, configurable: true };
+  let text: string | undefined;
+  return {
+    ...field,
+    get: () => (text ??= Buffer.from(base64, "base64").toString("utf8")),
+    set(value: string) {
+      Object.defineProperty(this, "value", { ...field, writable: true, value });
+    },
+  };
+}
+
+/** Like `Object.assign`, but a deferred text is not decoded. */
+export function assignEntry<Target extends object>(target: Target, entry: Entry): Target & Entry {
+  if (entry.bytes.length < DEFERRED_BYTES_MIN) return Object.assign(target, entry);
+  return Object.defineProperties(target, Object.getOwnPropertyDescriptors(entry)) as Target & Entry;
 }
 
 export function entryOrNull(json: EntryJson | null | undefined): Entry | null {

@@ -2,6 +2,7 @@
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { badResponseError, QuorateError } from "./error.ts";
 import {
+  assignEntry,
   type Entry,
   entryFromJson,
   entryOrNull,
@@ -133,7 +134,8 @@ function decodePut(fields: PutJson): PutEvent {
 }
 
 export function putEventOf(entry: Entry, previous: Entry | null): PutEvent {
-  return { type: "put", ...entry, revision: entry.modRevision, previous };
+  const event = assignEntry({ type: "put" } as const, entry);
+  return Object.assign(event, { revision: entry.modRevision, previous });
 }
 
 function parseFields(data: string): Readonly<Record<string, unknown>> {
