@@ -6,6 +6,8 @@ import { PIECE_BYTES, INLINE_WORK_BYTES } from "../net/request/limits.ts";
 
 /** How many characters of a string are encoded at once. */
 const PART_CHARS = 16 * 1024;
+/** The approximate length of a field or an item, besides its string. */
+const FIELD_CHARS = 16;
 
 /** JSON that is serialized incrementally while the response is sent. */
 export class LargeJson {
@@ -47,8 +49,8 @@ export class LazyArray<Item> {
     return this.items.map((item) => this.serialize(item));
   }
 
-  *entries(): Generator<[number, unknown], void> {
-    for (const item of this.items) yield [0, this.serialize(item)];
+  *[Symbol.iterator](): Generator<unknown, void> {
+    for (const item of this.items) yield this.serialize(item);
   }
 }
 
@@ -60,39 +62,66 @@ export function serializeJson(bytes: number, make: () => unknown): string | Larg
 function* partsOf(value: unknown): Generator<string, void, undefined> {
   if (typeof value === "string") {
     yield* stringParts(value);
-  } else if (typeof value !== "object" || value === null || isSmall(value)) {
+  } else if (typeof value !== "object" || value === null || charsOf(value) <= PART_CHARS) {
     yield JSON.stringify(value);
   } else if (Array.isArray(value) || value instanceof LazyArray) {
-    yield* containerParts("[]", value.entries(), () => "");
+    yield* arrayParts(value);
   } else {
-    const given = Object.entries(value).filter(([, each]) => each !== undefined);
-    yield* containerParts("{}", given, (name) => `${JSON.stringify(name)}:`);
+    yield* objectParts(value);
   }
 }
 
-function* containerParts<Name>(
-  brackets: "[]" | "{}",
-  entries: Iterable<[Name, unknown]>,
-  label: (name: Name) => string,
-): Generator<string, void, undefined> {
-  yield brackets.charAt(0);
+/** Encodes each run of small items in one call, which is much faster than a call for each. */
+function* arrayParts(items: Iterable<unknown>): Generator<string, void, undefined> {
+  yield "[";
   let before = "";
-  for (const [name, value] of entries) {
-    yield before + label(name);
-    yield* partsOf(value);
+  for (const run of runsOf(items)) {
+    yield before;
+    if (run.length === 1) yield* partsOf(run[0]);
+    else yield JSON.stringify(run).slice(1, -1);
     before = ",";
   }
-  yield brackets.charAt(1);
+  yield "]";
 }
 
-/** Whether the object has no nested objects and only short strings. */
-function isSmall(value: object): boolean {
-  let chars = 0;
-  for (const each of Object.values(value)) {
-    if (typeof each === "object" && each !== null) return false;
-    if (typeof each === "string") chars += each.length;
+/** Divides items into runs of at most `PART_CHARS`. A larger item is alone in its run. */
+function* runsOf(items: Iterable<unknown>): Generator<readonly unknown[], void, undefined> {
+  let run: unknown[] = [];
+  let runChars = 0;
+  for (const item of items) {
+    const chars = charsOf(item);
+    if (run.length > 0 && runChars + chars > PART_CHARS) {
+      yield run;
+      [run, runChars] = [[], 0];
+    }
+    run.push(item);
+    runChars += chars;
   }
-  return chars <= PART_CHARS;
+  if (run.length > 0) yield run;
+}
+
+function* objectParts(value: object): Generator<string, void, undefined> {
+  yield "{";
+  let before = "";
+  for (const [name, field] of Object.entries(value)) {
+    if (field === undefined) continue;
+    yield `${before}${JSON.stringify(name)}:`;
+    yield* partsOf(field);
+    before = ",";
+  }
+  yield "}";
+}
+
+/** Estimates the length of the JSON without escapes. It is infinite for nested objects. */
+function charsOf(value: unknown): number {
+  if (typeof value === "string") return FIELD_CHARS + value.length;
+  let chars = FIELD_CHARS;
+  if (typeof value !== "object" || value === null) return chars;
+  for (const field of Object.values(value)) {
+    if (typeof field === "object" && field !== null) return Number.POSITIVE_INFINITY;
+    chars += charsOf(field);
+  }
+  return chars;
 }
 
 function* stringParts(text: string): Generator<string, void, undefined> {

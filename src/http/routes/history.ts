@@ -1,7 +1,7 @@
 /** The times of revisions, and the `at` parameter of reads. */
 import { z } from "zod";
 import { parseList } from "../../lib/parse.ts";
-import { formatTime } from "../../lib/time.nodejs.ts";
+import { formatTime, oncePerSecond } from "../../lib/time.nodejs.ts";
 import {
   json,
   READ_ERRORS,
@@ -49,13 +49,14 @@ export const historyRoute = route({
     const wanted = { revision, others: query.revisions ?? [] };
     const reading = await service.history.describe(wanted, createReadCall(context));
     const { selected, others, oldestRevision, since } = reading.found;
+    const format = oncePerSecond(formatTime);
     const body = {
       revision: selected.revision,
       time: serializeTime(selected.time),
       current_revision: reading.storeRevision,
       oldest_revision: oldestRevision,
       history_since: serializeTime(since),
-      times: others.map(({ revision, time }) => ({ revision, time: serializeTime(time) })),
+      times: others.map(({ revision, time }) => ({ revision, time: serializeTime(time, format) })),
     };
     return jsonResponse(body, readHeaders(reading));
   },
@@ -72,6 +73,6 @@ export async function revisionOf(
   return context.service.history.revisionAt(at, createReadCall(context));
 }
 
-export function serializeTime(time: number | null): string | null {
-  return time === null ? null : formatTime(time);
+export function serializeTime(time: number | null, format = formatTime): string | null {
+  return time === null ? null : format(time);
 }

@@ -30,7 +30,12 @@ import {
 } from "../responses.ts";
 import { route } from "../route.ts";
 import { counter, deleteResult, keyValue, putResult } from "../openapi/responses.ts";
-import { serializeItem, serializeExpiry, serializeMetadata } from "./serializers.ts";
+import {
+  serializeItem,
+  serializeItemWithExpiry,
+  serializeExpiry,
+  serializeMetadata,
+} from "./serializers.ts";
 import { revisionOf } from "./history.ts";
 import { readOrWait } from "./long-poll.ts";
 import { buildDeleteCommand, noSuchKey, putFields, putKey, KEY_SLASHES_NOTE } from "./keys.ts";
@@ -89,7 +94,7 @@ export const kvRoutes = [
       if (found === null) throw noSuchKey(read);
       if (query.raw || acceptsOnlyBytes(request.headers))
         return bytesResponse(found.value, headers);
-      const whole = () => ({ ...serializeItem(found), ...serializeExpiry(found) });
+      const whole = () => serializeItemWithExpiry(found);
       return { status: 200, headers, body: serializeJson(found.value.length, whole) };
     },
   }),

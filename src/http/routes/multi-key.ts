@@ -29,7 +29,7 @@ import { type RouteContext, route, type QueryValues } from "../route.ts";
 import { batch, list } from "../openapi/responses.ts";
 import { revisionOf } from "./history.ts";
 import { encodeCursor, decodeCursor } from "./cursor.ts";
-import { serializeItem, estimateJsonBytes, serializeExpiry, serializeKey } from "./serializers.ts";
+import { estimateJsonBytes, serializeItemWithExpiry, serializeKey } from "./serializers.ts";
 import { waitForChange, createReadCall } from "./long-poll.ts";
 import { encoding } from "./txn-body.ts";
 
@@ -118,10 +118,7 @@ export const multiKeyRoutes = [
       const reading = await service.reads.getMany(wanted, createReadCall(context));
       const { found, revision } = reading;
       const result = () => ({
-        items: new LazyArray(
-          found,
-          (item) => item && { ...serializeItem(item), ...serializeExpiry(item) },
-        ),
+        items: new LazyArray(found, (item) => item && serializeItemWithExpiry(item)),
         revision,
       });
       const headers = readHeaders(reading);
@@ -185,10 +182,9 @@ async function pageResponse(
   const { items, prefixes, next } = found;
   const isWhole = cursor === undefined && next === null;
   const result = () => ({
-    items: new LazyArray(items, (item) => ({
-      ...serializeItem(whole.keysOnly ? { ...item, value: null } : item),
-      ...serializeExpiry(item),
-    })),
+    items: new LazyArray(items, (item) =>
+      serializeItemWithExpiry(whole.keysOnly ? { ...item, value: null } : item),
+    ),
     prefixes: prefixes.map(serializePrefix),
     cursor: next === null ? null : encodeCursor(whole, { revision, position: next }),
     revision,

@@ -13,12 +13,21 @@ import {
 
 type Item = Metadata & { readonly key: Key; readonly value: StoredValue | null };
 
-/** A key with its metadata, and with its value unless the request wanted only keys. */
+/**
+ * A key with its metadata, and with its value unless the request wanted only keys. JSON omits the
+ * undefined fields. Spreading the parts would take several times as long.
+ */
 export function serializeItem(item: Item) {
+  const key = readable(item.key);
+  const value = item.value === null ? undefined : readable(item.value);
   return {
-    ...serializeKey(item.key),
-    ...(item.value !== null && serializeValue(item.value)),
-    ...serializeMetadata(item),
+    key: key.text,
+    key_encoding: key.encoding === "utf8" ? undefined : key.encoding,
+    value: value?.text,
+    encoding: value?.encoding,
+    version: item.version,
+    create_revision: item.createRevision,
+    mod_revision: item.modRevision,
   };
 }
 
@@ -26,6 +35,11 @@ export function serializeItem(item: Item) {
 export function serializeItemWithLease(item: Item) {
   const json = serializeItem(item);
   return item.lease === undefined ? json : { ...json, lease: serializeLeaseId(item.lease) };
+}
+
+/** Like `serializeItem`, with the fields of `serializeExpiry`. */
+export function serializeItemWithExpiry(item: WithExpiry<Item>) {
+  return Object.assign(serializeItem(item), serializeExpiry(item));
 }
 
 /** The approximate JSON size of an item, excluding its key and value. */
@@ -75,11 +89,6 @@ export function serializeKeys(keys: readonly string[]) {
     texts: all.map((each) => each.toString(encoding)),
     encoding: encoding === "base64" ? { key_encoding: encoding } : {},
   };
-}
-
-function serializeValue(stored: StoredValue) {
-  const { text, encoding } = readable(stored);
-  return { value: text, encoding };
 }
 
 /** Printable ASCII, as in most keys and values. */

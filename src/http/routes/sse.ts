@@ -1,5 +1,5 @@
 /** Encodes watch events as Server-Sent Events. */
-import { type KeyValue, keyValueOf, metadataOf } from "../../core/kv/mvcc/version.ts";
+import { type KeyValue, keyValueOf } from "../../core/kv/mvcc/version.ts";
 import type { Encoder } from "../../core/watch/batch.ts";
 import type { WatchEvent } from "../../core/watch/selection.ts";
 import type { WatchFailure } from "../../core/watch/watcher.ts";
@@ -50,10 +50,17 @@ export function encodeFailure(failure: WatchFailure): Uint8Array {
 }
 
 export function serializeEvent({ version, previous }: WatchEvent) {
-  const { key, stored, modRevision } = version;
+  const { key, stored, createRevision, modRevision, lease } = version;
   const now =
     stored === null
       ? { ...serializeKey(key), mod_revision: modRevision }
-      : serializeItemWithLease({ key, value: stored, ...metadataOf(version) });
+      : serializeItemWithLease({
+          key,
+          value: stored,
+          version: version.version,
+          createRevision,
+          modRevision,
+          lease,
+        });
   return previous === null ? now : { ...now, prev: serializeItemWithLease(keyValueOf(previous)) };
 }
