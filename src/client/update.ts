@@ -45,6 +45,12 @@ export interface Codec<T> {
 /** The longest backoff as a fraction of the timeout, so that a short one allows many attempts. */
 const BACKOFF_SHARE = 1 / 10;
 
+/**
+ * Finds a JSON number with many digits or a large exponent. A double holds all others exactly. It
+ * can also match inside a string.
+ */
+const LONG_NUMBER = /(?:^|[\s:,[])-?(?:[\d.]{16}|[\d.]+e[-+]?\d{3})/i;
+
 export const TEXT_CODEC: Codec<string> = {
   decode: ({ value }) => value,
   encode: (value) => validateString("the result of change", value),
@@ -90,6 +96,8 @@ export async function updateKey<T>(
 
 /** Refuses a number that JavaScript would round, as `change` may not even look at its field. */
 function parseExactJson(entry: Entry): unknown {
+  // A reviver makes parsing many times slower.
+  if (!LONG_NUMBER.test(entry.value)) return parseJson(entry);
   let isRounded = false;
   const parsed = parseJson(entry, (_name, value, { source } = {}) => {
     isRounded ||= typeof value === "number" && source !== undefined && !isExact(value, source);

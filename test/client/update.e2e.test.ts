@@ -124,6 +124,10 @@ test.for([
   ["updateJson", Buffer.from('{"balance":1.000000000000000001}'), "INEXACT_VALUE"],
   ["updateJson", Buffer.from('{"limit":1e999}'), "INEXACT_VALUE"],
   ["updateJson", Buffer.from('{"step":1e-999}'), "INEXACT_VALUE"],
+  ["updateJson", Buffer.from("9007199254740993"), "INEXACT_VALUE"],
+  ["updateJson", Buffer.from("[-9007199254740993]"), "INEXACT_VALUE"],
+  ["updateJson", Buffer.from("[1,1.5E+999]"), "INEXACT_VALUE"],
+  ["updateJson", Buffer.from("[\n\t4e-324]"), "INEXACT_VALUE"],
   ["updateJson", Buffer.from("{"), "NOT_JSON"],
 ])("%s leaves a value alone that it would damage: %s", async ([method, bytes, code]) => {
   await client.put("exact", bytes);
