@@ -85,6 +85,8 @@ const TXN_JSON_BYTES_MAX = 8 * 1024 * 1024;
 /** The size of one of several transactions. Other writes can pass between them. */
 const BATCH_BYTES_MAX = 1024 * 1024;
 const TOO_LARGE = 413;
+/** Every engine accepts this many arguments in one call. */
+const ARGUMENTS_MAX = 8_192;
 /** The server takes the ids of the leases of TTLs from this one on. */
 const TTL_LEASE_ID_MIN = 2 ** 52;
 /** The shortest TTL that the API accepts. */
@@ -438,7 +440,13 @@ function stateOf(item: ItemJson): KeyState {
 
 function bytesOf(text: string, encoding: string | undefined): string {
   if (encoding === "base64") return atob(text);
-  return text.replace(/[\u0080-\uffff]+/g, (run) => {
-    return Array.from(new TextEncoder().encode(run), (byte) => String.fromCharCode(byte)).join("");
-  });
+  if (!/[\u0080-\uffff]/.test(text)) return text;
+  const bytes = new TextEncoder().encode(text);
+  let byteString = "";
+  for (let from = 0; from < bytes.length; from += ARGUMENTS_MAX) {
+    // Spreading the bytes would be several times slower.
+    const part = bytes.subarray(from, from + ARGUMENTS_MAX);
+    byteString += Reflect.apply(String.fromCharCode, null, part) as string;
+  }
+  return byteString;
 }

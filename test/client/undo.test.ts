@@ -58,6 +58,12 @@ async function fill(prefix: string, count: number): Promise<void> {
   }
 }
 
+test("a long text outside ASCII is read as its exact bytes", async () => {
+  const text = "\ufeffпривет, 👍 ".repeat(5_000);
+  await put("text/long", text);
+  expect(await contents("text/")).toMatchObject([{ value: Buffer.from(text).toString("latin1") }]);
+});
+
 test("undo restores any earlier revision, with binary data and after earlier undos", async () => {
   const random = new Prng("undo");
   const pick = (items) => items[random.below(items.length)];
