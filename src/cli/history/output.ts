@@ -9,6 +9,7 @@ import {
   LOCKS_PREFIX,
 } from "../../client/lock-renewals.ts";
 import { formatTime, oncePerSecond } from "../../lib/time.nodejs.ts";
+import { TIMES_MAX } from "./revision-times.ts";
 import type { HistoryQuery, HistorySource } from "./sources.ts";
 import { displayKey, type Formatter, type Output, resultOf } from "../output.ts";
 import { warn, warnIfEmpty } from "../session.ts";
@@ -35,8 +36,6 @@ interface TimedRow {
 
 /** In the table, more deletions than this in one revision are one row. */
 const LISTED_DELETES_MAX = 5;
-/** The number of revisions whose times one request can ask for. */
-const BATCH_ROWS = 400;
 
 export async function printHistory(
   source: HistorySource,
@@ -70,11 +69,11 @@ export async function printHistory(
       rows.push(row);
       if (keepsLast && rows.length > 2 * limit) rows = rows.slice(-limit);
       if (!keepsLast && ++total === limit) break reading;
-      if (!keepsLast && rows.length === BATCH_ROWS) await print(rows.splice(0));
+      if (!keepsLast && rows.length === TIMES_MAX) await print(rows.splice(0));
     }
   }
   if (keepsLast) rows = rows.slice(-limit);
-  while (rows.length > 0) await print(rows.splice(0, BATCH_ROWS));
+  while (rows.length > 0) await print(rows.splice(0, TIMES_MAX));
   if (renewals > 0) {
     warn(`renewals of locks are left out: --prefix ${LOCKS_PREFIX} shows them`);
     return;

@@ -3,12 +3,18 @@ import type { Caller } from "../../client/caller.ts";
 import { buildQueryString } from "../../client/values.ts";
 import type { RestorePoint } from "../../backup/reading/backup-content.ts";
 
+/** The number of revisions whose times one request can ask for. */
+export const TIMES_MAX = 400;
+
+/** In Unix milliseconds; null if unknown. */
+type Time = number | null;
+
 /** The part of `GET /v1/history` that commands use. */
 interface HistoryJson {
   readonly revision: number;
   readonly time: string | null;
   readonly oldest_revision: number;
-  readonly times: readonly { readonly time: string | null }[];
+  readonly times: readonly { readonly revision: number; readonly time: string | null }[];
 }
 
 /**
@@ -28,17 +34,31 @@ export function historyAt(
   });
 }
 
-/** Resolves to the times of up to 400 revisions, in Unix milliseconds; null if unknown. */
-export async function timesOf(
+/**
+ * Returns a function that resolves to the times of up to `TIMES_MAX` ascending revisions. The
+ * changes of a transaction share their revision. So the request for a full batch may have room for
+ * the revisions that follow, up to `last`, which saves the requests for the next batches.
+ */
+export function timeReader(
   caller: Caller,
-  revisions: readonly number[],
-): Promise<(number | null)[]> {
-  // The changes of a transaction share their revision.
-  const distinct = [...new Set(revisions)];
-  const path = `/v1/history?revisions=${distinct.join()}`;
+  last: number,
+): (revisions: readonly number[]) => Promise<readonly Time[]> {
+  let known: ReadonlyMap<number, Time> = new Map();
+  return async (revisions) => {
+    if (!revisions.every((revision) => known.has(revision))) {
+      const wanted = new Set(revisions);
+      let ahead = revisions[TIMES_MAX - 1] ?? last;
+      while (ahead < last && wanted.size < TIMES_MAX) wanted.add(++ahead);
+      known = await timesOf(caller, [...wanted]);
+    }
+    return revisions.map((revision) => known.get(revision) ?? null);
+  };
+}
+
+async function timesOf(caller: Caller, revisions: readonly number[]): Promise<Map<number, Time>> {
+  const path = `/v1/history?revisions=${revisions.join()}`;
   const { times } = await caller.call<HistoryJson>({ kind: "read", method: "GET", path });
-  const parsed = new Map(
-    times.map(({ time }, at) => [distinct[at], time === null ? null : Date.parse(time)]),
+  return new Map(
+    times.map(({ revision, time }) => [revision, time === null ? null : Date.parse(time)]),
   );
-  return revisions.map((revision) => parsed.get(revision) ?? null);
 }

@@ -4,7 +4,7 @@ import { QuorateError } from "../../client/error.ts";
 import { hidesRenewals } from "../../client/lock-renewals.ts";
 import { batchesOf, checkOptions } from "../../client/watch.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { historyAt, timesOf } from "./revision-times.ts";
+import { historyAt, timeReader } from "./revision-times.ts";
 import { type Session, warn } from "../session.ts";
 import type { PointInTime } from "../times.ts";
 import type { Change } from "../change-output.ts";
@@ -23,7 +23,7 @@ export interface HistorySource {
    * values if `prev` or the renewals need them.
    */
   readonly changes: AsyncIterable<readonly Change[]>;
-  /** The times of up to 400 changes, in Unix milliseconds; null if unknown. */
+  /** The times of up to `TIMES_MAX` changes, in Unix milliseconds; null if unknown. */
   timesOf(changes: readonly Change[]): Promise<readonly (number | null)[]>;
 }
 
@@ -66,13 +66,10 @@ export async function clusterHistory(
       yield* changesAfter(nullIfCompacted(error) ?? oldest);
     }
   }
+  const readTimes = timeReader(caller, last);
   return {
     changes: changes(),
-    timesOf: (all) =>
-      timesOf(
-        caller,
-        all.map(({ revision }) => revision),
-      ),
+    timesOf: (all) => readTimes(all.map(({ revision }) => revision)),
   };
 }
 
