@@ -1,6 +1,13 @@
 /** The formatting of command output for terminals and pipes. */
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { escapeForTerminal, Output } from "../../src/cli/output.ts";
+import {
+  displayValue,
+  escapeForTerminal,
+  Output,
+  previewValue,
+  truncate,
+} from "../../src/cli/output.ts";
 import { oneLine } from "../../src/lib/text.ts";
 
 async function printedBy(
@@ -38,6 +45,30 @@ test("prints JSON lines in a pipe", async () => {
   );
   expect(await printedBy(false, (output) => output.table(rows))).toBe(
     '{"name":"n1","role":"leader","term":12}\n{"name":"n2","role":null,"term":null}\n',
+  );
+});
+
+test("a long list is written in order, in few writes of bounded size, and nothing waits", () => {
+  const writes: string[] = [];
+  const output = new Output({ write: (part) => writes.push(String(part)) });
+  const numbers = Array.from({ length: 20_000 }, (_, number) => number);
+  const unused = () => expect.unreachable("only the printed format is built");
+  output.printAll(numbers, { data: (number) => ({ number }), text: unused, raw: unused });
+  expect(writes.join("")).toBe(numbers.map((number) => `{"number":${number}}\n`).join(""));
+  expect(writes.length).toBeLessThan(100);
+  for (const write of writes) expect(write.length).toBeLessThan(32 * 1024);
+});
+
+test("the preview of a value is the start of its whole text", () => {
+  const character = fc.constantFrom("a", "é", "€", "👍");
+  const runs = fc.array(fc.tuple(character, fc.nat(100)), { maxLength: 3 });
+  const ending = fc.constantFrom(Buffer.of(), Buffer.of(0xff));
+  fc.assert(
+    fc.property(runs, ending, (given, end) => {
+      const text = given.map(([each, count]) => each.repeat(count)).join("");
+      const bytes = Buffer.concat([Buffer.from(text), end]);
+      expect(previewValue(bytes)).toBe(truncate(displayValue(bytes)));
+    }),
   );
 });
 

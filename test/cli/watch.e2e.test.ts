@@ -41,6 +41,22 @@ test("--initial prints existing keys and then changes, and Ctrl-C exits with 130
   ]);
 });
 
+test.each(["json", "raw", "table"])(
+  "a change reaches a pipe as %s before the next one is made",
+  async (format) => {
+    const key = `at-once/${format}`;
+    const since = String(await put(key, "start"));
+    const running = fixture.start(["watch", key, "--since", since, "--output", format]);
+    for (const value of ["first", "second", "third"]) {
+      await put(key, value);
+      await running.printed(value);
+    }
+    // A killed process cannot write what it has held back.
+    running.signal("SIGKILL");
+    expect((await running.ended).stdout).toMatch(/^.*first.*\n.*second.*\n.*third.*\n$/);
+  },
+);
+
 test("SIGTERM ends a watch whose output pipe is full", async () => {
   await fixture.call(["put", "w0", "-"], { input: "x".repeat(900_000) });
   const running = fixture.start(["watch", "w0", "--initial"]);

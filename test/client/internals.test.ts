@@ -1,12 +1,12 @@
 /** Unit tests of the client's retries, values, errors and event decoding. */
 import { Readable } from "node:stream";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { durationToSeconds, validateInteger } from "../../src/client/arguments.ts";
 import { connectTimeoutMs } from "../../src/client/http-client.ts";
 import { parseError, isTransient, QuorateError } from "../../src/client/error.ts";
 import { backoffMs, RetryBudget } from "../../src/client/retries.ts";
 import { entryFromJson, keyPath, buildQueryString, valueToJson } from "../../src/client/values.ts";
-import { type Batch, decodeBatches } from "../../src/client/watch-stream.ts";
+import { type Batch, decodeBatches, putEventOf } from "../../src/client/watch-stream.ts";
 import { FIXED_RULES } from "../../src/core/kv/rules.ts";
 
 describe("the retry budget", () => {
@@ -60,6 +60,47 @@ describe("values", () => {
   test("milliseconds become seconds", () => {
     expect(durationToSeconds("t", 250)).toBe(0.25);
     expect(() => durationToSeconds("t", -1)).toThrow(TypeError);
+  });
+});
+
+describe("a large binary value", () => {
+  const bytes = Buffer.alloc(100_000, "a\xff", "latin1");
+  const value = "a\ufffd".repeat(50_000);
+  const named = { key: "k", keyEncoding: "utf8" };
+  const plain = { ...named, value, bytes, version: 1, createRevision: 2, modRevision: 3, lease: 4 };
+  const metadata = { version: 1, create_revision: 2, mod_revision: 3, lease: 4 };
+  const json = { key: "k", value: bytes.toString("base64"), ...metadata };
+  const entry = () => entryFromJson({ ...json, encoding: "base64" });
+  const event = () => putEventOf(entry(), null);
+
+  describe.each([
+    ["an entry", entry, plain],
+    ["an event", event, { type: "put", ...plain, revision: 3, previous: null }],
+  ])("in %s", (_name, create, expected) => {
+    test("is copied, serialized and compared like a plain field", () => {
+      expect(create()).toStrictEqual(expected);
+      expect({ ...create() }).toStrictEqual(expected);
+      expect(JSON.stringify(create())).toBe(JSON.stringify(expected));
+      expect(structuredClone(create())).toStrictEqual(structuredClone(expected));
+      expect(Object.freeze(create()).value).toBe(value);
+      expect(Object.assign(create(), { value: "new" })).toEqual({ ...expected, value: "new" });
+    });
+
+    test("keeps its text if the bytes are overwritten", () => {
+      const created = create();
+      created.bytes.fill(0);
+      expect(created.value).toBe(value);
+    });
+
+    test("is decoded once, when its text is first read", () => {
+      const decode = vi.spyOn(Buffer.prototype, "toString");
+      onTestFinished(() => decode.mockRestore());
+      const created = create();
+      const callsBefore = decode.mock.calls.length;
+      const texts = [created.value, created.value];
+      expect([callsBefore, decode.mock.calls.length]).toEqual([0, 1]);
+      expect(texts).toEqual([value, value]);
+    });
   });
 });
 

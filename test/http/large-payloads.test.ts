@@ -38,6 +38,14 @@ describe("incremental JSON", () => {
     );
   });
 
+  test("joins many small items around a large one, in pieces of bounded size", () => {
+    const small = Array.from({ length: 5_000 }, (_, at) => ({ at, value: worst(at % 200) }));
+    const items = [...small, { value: worst(MIB) }, null, [1], ...small];
+    const pieces = piecesOf(new LazyArray(items, (item) => item));
+    expect(pieces.join("")).toBe(JSON.stringify(items));
+    for (const piece of pieces) expect(piece.length).toBeLessThan(2 * PIECE_BYTES);
+  });
+
   test("has pieces of bounded size, even if every character is escaped", () => {
     const pieces = piecesOf({ items: [{ value: worst(MIB) }, { value: worst(MIB) }] });
     expect(pieces.length).toBeGreaterThan(40);
