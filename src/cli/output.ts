@@ -69,8 +69,11 @@ export type Colour = "bold" | "green" | "red" | "yellow";
 const VALUE_CHARS_MAX = 60;
 /** This many bytes of any value give more than `VALUE_CHARS_MAX` whole characters. */
 const PREVIEW_BYTES = 4 * VALUE_CHARS_MAX;
-/** Lines are joined into writes of about this size. Several of them fit into a pipe. */
-const WRITE_CHARS = 16 * 1024;
+/**
+ * Lines are joined into writes of at most this size. A pipe of Linux takes such a write whole or not
+ * at all, so a message on standard error cannot land inside a line.
+ */
+const WRITE_BYTES_MAX = 4_096;
 
 /** For items that already have all formats. */
 const FORMATTED = {
@@ -166,12 +169,17 @@ export class Output {
   /** Joins the lines, because a system call takes longer than formatting a line. */
   #writeLines<Item>(items: readonly Item[], lineOf: (item: Item) => string): void {
     let text = "";
+    let textBytes = 0;
     for (const item of items) {
       this.#hasPrinted = true;
-      text += `${lineOf(item)}\n`;
-      if (text.length < WRITE_CHARS) continue;
-      this.#stream.write(text);
-      text = "";
+      const line = lineOf(item);
+      const bytes = Buffer.byteLength(line) + 1;
+      if (text !== "" && textBytes + bytes > WRITE_BYTES_MAX) {
+        this.#stream.write(text);
+        [text, textBytes] = ["", 0];
+      }
+      text += `${line}\n`;
+      textBytes += bytes;
     }
     if (text !== "") this.#stream.write(text);
   }

@@ -48,15 +48,18 @@ test("prints JSON lines in a pipe", async () => {
   );
 });
 
-test("a long list is written in order, in few writes of bounded size, and nothing waits", () => {
+test("a long list is written at once, in whole lines that a pipe does not divide", () => {
   const writes: string[] = [];
   const output = new Output({ write: (part) => writes.push(String(part)) });
-  const numbers = Array.from({ length: 20_000 }, (_, number) => number);
+  const keys = Array.from({ length: 20_000 }, (_, number) => `東京/${number}`);
   const unused = () => expect.unreachable("only the printed format is built");
-  output.printAll(numbers, { data: (number) => ({ number }), text: unused, raw: unused });
-  expect(writes.join("")).toBe(numbers.map((number) => `{"number":${number}}\n`).join(""));
-  expect(writes.length).toBeLessThan(100);
-  for (const write of writes) expect(write.length).toBeLessThan(32 * 1024);
+  output.printAll(keys, { data: (key) => ({ key }), text: unused, raw: unused });
+  expect(writes.join("")).toBe(keys.map((key) => `{"key":"${key}"}\n`).join(""));
+  expect(writes.length).toBeLessThan(keys.length / 100);
+  for (const write of writes) {
+    expect(write.at(-1)).toBe("\n");
+    expect(Buffer.byteLength(write)).toBeLessThanOrEqual(4_096);
+  }
 });
 
 test("the preview of a value is the start of its whole text", () => {
