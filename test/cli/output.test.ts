@@ -62,11 +62,11 @@ test("a long list is written at once, in whole lines that a pipe does not divide
   }
 });
 
-test("the preview of a value is the start of its whole text", () => {
+test("the preview of a value is the start of its whole text", async () => {
   const character = fc.constantFrom("a", "é", "€", "👍");
   const runs = fc.array(fc.tuple(character, fc.nat(100)), { maxLength: 3 });
   const ending = fc.constantFrom(Buffer.of(), Buffer.of(0xff));
-  fc.assert(
+  await fc.assert(
     fc.property(runs, ending, (given, end) => {
       const text = given.map(([each, count]) => each.repeat(count)).join("");
       const bytes = Buffer.concat([Buffer.from(text), end]);
