@@ -67,6 +67,8 @@ export type Colour = "bold" | "green" | "red" | "yellow";
 
 /** Longer values are truncated in tables. */
 const VALUE_CHARS_MAX = 60;
+/** Each of these characters takes one column. Measuring a truncated value would be slow. */
+const NARROW = /^[ -~…]*$/;
 /** This many bytes of any value give more than `VALUE_CHARS_MAX` whole characters. */
 const PREVIEW_BYTES = 4 * VALUE_CHARS_MAX;
 /**
@@ -197,7 +199,10 @@ export class Output {
     const columns = new Set<string>();
     for (const row of rows) for (const name in row) columns.add(name);
     const names = [...columns];
-    const cellOf = (text: string) => ({ text, width: widthOf(text) });
+    const cellOf = (text: string) => ({
+      text,
+      width: NARROW.test(text) ? text.length : widthOf(text),
+    });
     const head = names.map((name) => cellOf(name.toUpperCase()));
     const body = rows.map((row) => names.map((name) => cellOf(oneLine(String(row[name] ?? "-")))));
     const lines = [head, ...body];

@@ -33,9 +33,9 @@ test("prints text and tables at a terminal", async () => {
 });
 
 test("aligns columns by the width that a terminal gives each character", async () => {
-  const wide = ["東京", "e\u0301", "👍", "abcde"].map((key) => ({ key, version: 1 }));
+  const wide = ["東京", "e\u0301", "👍", "ab…", "abcde"].map((key) => ({ key, version: 1 }));
   expect(await printedBy(true, (output) => output.table(wide))).toBe(
-    "KEY    VERSION\n東京   1\ne\u0301      1\n👍     1\nabcde  1\n",
+    "KEY    VERSION\n東京   1\ne\u0301      1\n👍     1\nab…    1\nabcde  1\n",
   );
 });
 
