@@ -1,6 +1,13 @@
 /** The formatting of command output for terminals and pipes. */
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { escapeForTerminal, Output } from "../../src/cli/output.ts";
+import {
+  displayValue,
+  escapeForTerminal,
+  Output,
+  previewValue,
+  truncate,
+} from "../../src/cli/output.ts";
 import { oneLine } from "../../src/lib/text.ts";
 
 async function printedBy(
@@ -26,9 +33,9 @@ test("prints text and tables at a terminal", async () => {
 });
 
 test("aligns columns by the width that a terminal gives each character", async () => {
-  const wide = ["東京", "e\u0301", "👍", "abcde"].map((key) => ({ key, version: 1 }));
+  const wide = ["東京", "e\u0301", "👍", "ab…", "abcde"].map((key) => ({ key, version: 1 }));
   expect(await printedBy(true, (output) => output.table(wide))).toBe(
-    "KEY    VERSION\n東京   1\ne\u0301      1\n👍     1\nabcde  1\n",
+    "KEY    VERSION\n東京   1\ne\u0301      1\n👍     1\nab…    1\nabcde  1\n",
   );
 });
 
@@ -38,6 +45,33 @@ test("prints JSON lines in a pipe", async () => {
   );
   expect(await printedBy(false, (output) => output.table(rows))).toBe(
     '{"name":"n1","role":"leader","term":12}\n{"name":"n2","role":null,"term":null}\n',
+  );
+});
+
+test("a long list is written at once, in whole lines that a pipe does not divide", () => {
+  const writes: string[] = [];
+  const output = new Output({ write: (part) => writes.push(String(part)) });
+  const keys = Array.from({ length: 20_000 }, (_, number) => `東京/${number}`);
+  const unused = () => expect.unreachable("only the printed format is built");
+  output.printAll(keys, { data: (key) => ({ key }), text: unused, raw: unused });
+  expect(writes.join("")).toBe(keys.map((key) => `{"key":"${key}"}\n`).join(""));
+  expect(writes.length).toBeLessThan(keys.length / 100);
+  for (const write of writes) {
+    expect(write.at(-1)).toBe("\n");
+    expect(Buffer.byteLength(write)).toBeLessThanOrEqual(4_096);
+  }
+});
+
+test("the preview of a value is the start of its whole text", async () => {
+  const character = fc.constantFrom("a", "é", "€", "👍");
+  const runs = fc.array(fc.tuple(character, fc.nat(100)), { maxLength: 3 });
+  const ending = fc.constantFrom(Buffer.of(), Buffer.of(0xff));
+  await fc.assert(
+    fc.property(runs, ending, (given, end) => {
+      const text = given.map(([each, count]) => each.repeat(count)).join("");
+      const bytes = Buffer.concat([Buffer.from(text), end]);
+      expect(previewValue(bytes)).toBe(truncate(displayValue(bytes)));
+    }),
   );
 });
 
