@@ -7,7 +7,13 @@ import type { ChunkingContext, CodeSplittingGroup } from "rolldown";
 
 const LAUNCH = ["client/nodejs-version", "server/process/launch", "server/process/compile-cache"];
 /** What every command loads, and small modules that would otherwise need a file or a layer. */
-const PROGRAM = ["main", "cli/at-option", "cli/conditions", "client/linked-controller"];
+const PROGRAM = [
+  "main",
+  "cli/at-option",
+  "cli/conditions",
+  "cli/entry-output",
+  "client/linked-controller",
+];
 const SETTINGS = ["cli/commands/serve", "cli/commands/etcd"];
 const SERVE = [
   "server/insecure-ports",

@@ -1,18 +1,9 @@
 /** Formats a change of a key, for `watch` and `history`. */
 import type { GoneEvent, PutEvent, WatchEventKind } from "../client/index.ts";
 import { oneLine } from "../lib/text.ts";
-import {
-  addKey,
-  addValue,
-  type Colour,
-  displayKey,
-  entryToJson,
-  type Fields,
-  type Formatter,
-  type Output,
-  previewValue,
-  rawKey,
-} from "./output.ts";
+import { displayKey, previewValue, rawKey } from "./display.ts";
+import { addKey, addValue, entryToJson } from "./entry-output.ts";
+import type { Colour, Fields, Formatter, Output } from "./output.ts";
 
 export type Change = PutEvent | GoneEvent;
 

@@ -6,7 +6,7 @@ import { runToCompletion } from "../core/kv/mvcc/range.ts";
 import { NO_QUOTA } from "../core/kv/state.ts";
 import { byteStringToBytes } from "../lib/bytes.ts";
 import type { UsedSpace } from "./du-space.ts";
-import { valueToJson } from "./output.ts";
+import { valueToJson } from "./entry-output.ts";
 import { warn } from "./session.ts";
 
 /** Rejects with OperatorError if the file cannot be read, or is damaged. */

@@ -1,10 +1,8 @@
 /** Formats the output of commands: by default, text at a terminal and JSON in a pipe. */
-import { bufferOf } from "../lib/buffer.nodejs.ts";
-import { escapeCharacter, oneLine } from "../lib/text.ts";
-import { Buffer, isUtf8 } from "node:buffer";
+import { Buffer } from "node:buffer";
 import { styleText } from "node:util";
-import type { Entry, NamedKey } from "../client/index.ts";
-import { formatTimeLeft } from "./units.ts";
+import { escapeCharacter, oneLine } from "../lib/text.ts";
+import { displayValue, escapeBackslashes, escapeBytes, escapeForTerminal } from "./display.ts";
 
 /** A stream such as standard output. */
 export interface OutputStream {
@@ -30,7 +28,7 @@ export interface OutputFlags {
 
 /** JSON that is being built. Assigning its fields is several times faster than spreading them. */
 export type Fields = Record<string, unknown>;
-type Data = Readonly<Fields>;
+export type Data = Readonly<Fields>;
 
 /** One result of a command in each output format. The text is escaped. */
 export interface Result {
@@ -65,12 +63,8 @@ export interface ListFormatter<Item> extends MachineFormatter<Item> {
 /** The colours of this program, by their names in `node:util`. */
 export type Colour = "bold" | "green" | "red" | "yellow";
 
-/** Longer values are truncated in tables. */
-const VALUE_CHARS_MAX = 60;
 /** Each of these characters takes one column. Measuring a truncated value would be slow. */
 const NARROW = /^[ -~…]*$/;
-/** This many bytes of any value give more than `VALUE_CHARS_MAX` whole characters. */
-const PREVIEW_BYTES = 4 * VALUE_CHARS_MAX;
 /**
  * Lines are joined into writes of at most this size. A pipe of Linux takes such a write whole or not
  * at all, so a message on standard error cannot land inside a line.
@@ -233,107 +227,4 @@ function rawField(value: unknown): string {
   if (value instanceof Uint8Array) return escapeBytes(value);
   const text = typeof value === "string" ? value : JSON.stringify(value);
   return oneLine(escapeBackslashes(text));
-}
-
-function escapeBackslashes(text: string): string {
-  return text.replaceAll("\\", "\\\\");
-}
-
-/** Writes bytes as one line of text, from which they can be recovered. */
-export function escapeBytes(bytes: Uint8Array): string {
-  const text = decodeUtf8(bytes);
-  if (text !== null) return oneLine(escapeBackslashes(text));
-  return oneLine(escapeNonAscii(escapeBackslashes(bufferOf(bytes).toString("latin1"))));
-}
-
-export function keyBytes({ key, keyEncoding }: NamedKey): Uint8Array {
-  return Buffer.from(key, keyEncoding);
-}
-
-/** A key for the raw format. Text needs no conversion. */
-export function rawKey(named: NamedKey): string | Uint8Array {
-  return named.keyEncoding === "base64" ? keyBytes(named) : named.key;
-}
-
-/** A key for a table, in which base64 would look like another key. */
-export function displayKey({ key, keyEncoding }: NamedKey): string {
-  return keyEncoding === "base64" ? displayValue(Buffer.from(key, keyEncoding)) : key;
-}
-
-/** Escapes control characters like `oneLine`, but keeps line feeds and tabs. */
-export function escapeForTerminal(text: string): string {
-  return text.replace(/[^\n\t]+/g, oneLine);
-}
-
-/** The text of a value. If it is not UTF-8, each byte outside ASCII is written as `\xff`. */
-export function displayValue(bytes: Uint8Array): string {
-  return decodeUtf8(bytes) ?? escapeNonAscii(bufferOf(bytes).toString("latin1"));
-}
-
-/** The truncated `displayValue`. It converts only the start of a long value. */
-export function previewValue(bytes: Uint8Array): string {
-  const encoding = isUtf8(bytes) ? "utf8" : "latin1";
-  const start = bufferOf(bytes).toString(encoding, 0, PREVIEW_BYTES);
-  return truncate(encoding === "utf8" ? start : escapeNonAscii(start));
-}
-
-function escapeNonAscii(byteString: string): string {
-  return byteString.replace(/[\x80-\xff]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16)}`);
-}
-
-/** A key with its exact value, for JSON. */
-export function entryToJson(entry: Entry, { keysOnly = false } = {}): Data {
-  const json: Fields = {};
-  addKey(json, entry);
-  if (!keysOnly) addValue(json, entry);
-  json["version"] = entry.version;
-  json["revision"] = entry.modRevision;
-  if (entry.lease !== undefined) json["lease"] = entry.lease;
-  if (entry.ttlMs !== undefined) json["ttl_ms"] = entry.ttlMs;
-  return json;
-}
-
-/** Adds the name of a key, in base64 if it is not UTF-8. */
-export function addKey(json: Fields, { key, keyEncoding }: NamedKey): void {
-  json["key"] = key;
-  if (keyEncoding === "base64") json["key_encoding"] = keyEncoding;
-}
-
-/** Adds the value of a key, as `valueToJson` gives it. */
-export function addValue(json: Fields, entry: Entry): void {
-  if (isUtf8(entry.bytes)) json["value"] = entry.value;
-  else Object.assign(json, valueToJson(entry.bytes));
-}
-
-/** A value for JSON, in base64 if it is not UTF-8. */
-export function valueToJson(bytes: Uint8Array): { value: string; encoding?: "base64" } {
-  const text = decodeUtf8(bytes);
-  if (text !== null) return { value: text };
-  return { value: bufferOf(bytes).toString("base64"), encoding: "base64" };
-}
-
-/** Decodes UTF-8. Returns null if the bytes are invalid. */
-export function decodeUtf8(bytes: Uint8Array): string | null {
-  return isUtf8(bytes) ? bufferOf(bytes).toString() : null;
-}
-
-/** Formats entries as list items. `ttl` adds the remaining TTL, which JSON always includes. */
-export function entryFormatter({ keysOnly = false, ttl = false }): ListFormatter<Entry> {
-  return {
-    row: (entry) => {
-      const { bytes, version, modRevision: revision, ttlMs } = entry;
-      const key = displayKey(entry);
-      const row = keysOnly ? { key } : { key, value: previewValue(bytes), version, revision };
-      return ttl ? { ...row, ttl: ttlMs === undefined ? null : formatTimeLeft(ttlMs) } : row;
-    },
-    data: (entry) => entryToJson(entry, { keysOnly }),
-    raw: (entry) => {
-      const fields = keysOnly ? [rawKey(entry)] : [rawKey(entry), entry.bytes];
-      return ttl ? [...fields, entry.ttlMs] : fields;
-    },
-  };
-}
-
-export function truncate(value: string): string {
-  return value.length <= VALUE_CHARS_MAX ? value : `${value.slice(0, VALUE_CHARS_MAX)}…`;
 }

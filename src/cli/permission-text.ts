@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import type { Permission, Role } from "../client/index.ts";
 import { escapeCharacter } from "../lib/text.ts";
-import { escapeBytes } from "./output.ts";
+import { escapeBytes } from "./display.ts";
 
 /** The keys of a permission are in base64 if one of them is not UTF-8. */
 type StoredPermission = Permission & { readonly key_encoding?: "base64" };

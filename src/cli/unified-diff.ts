@@ -6,14 +6,8 @@ import { diffTexts, type Hunk, isText } from "../http/values/value-diff.ts";
 import { escapeBeside, escapeInvisible } from "../lib/invisible.ts";
 import { oneLine } from "../lib/text.ts";
 import { type Change, lacksPrevious } from "./change-output.ts";
-import {
-  type Colour,
-  decodeUtf8,
-  displayKey,
-  displayValue,
-  type Output,
-  type Result,
-} from "./output.ts";
+import { decodeUtf8, displayKey, displayValue } from "./display.ts";
+import type { Colour, Output, Result } from "./output.ts";
 import { pluralize } from "./units.ts";
 
 interface Version {

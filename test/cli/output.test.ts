@@ -1,13 +1,8 @@
 /** The formatting of command output for terminals and pipes. */
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import {
-  displayValue,
-  escapeForTerminal,
-  Output,
-  previewValue,
-  truncate,
-} from "../../src/cli/output.ts";
+import { displayValue, escapeForTerminal, previewValue, truncate } from "../../src/cli/display.ts";
+import { Output } from "../../src/cli/output.ts";
 import { oneLine } from "../../src/lib/text.ts";
 
 async function printedBy(

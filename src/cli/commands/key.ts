@@ -1,7 +1,8 @@
 /** `quorate get`, `put` and `increment`. */
 import { type Command, Option } from "commander";
 import type { Entry, PutOptions, ReadOptions, Value } from "../../client/index.ts";
-import { entryFormatter, entryToJson, displayValue, valueToJson } from "../output.ts";
+import { displayValue } from "../display.ts";
+import { entryFormatter, entryToJson, valueToJson } from "../entry-output.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { withRawOption } from "../global-options.ts";
 import { readStandardInput } from "../input.ts";

@@ -2,7 +2,8 @@
 import { Buffer } from "node:buffer";
 import { type Command, Option } from "commander";
 import type { Entry, ListOptions, Page } from "../../client/index.ts";
-import { entryFormatter, type ListFormatter } from "../output.ts";
+import { entryFormatter } from "../entry-output.ts";
+import type { ListFormatter } from "../output.ts";
 import { readName, integerParser } from "../argument-parsers.ts";
 import {
   type CommonOptions,

@@ -11,7 +11,8 @@ import {
 import { formatTime, oncePerSecond } from "../../lib/time.nodejs.ts";
 import { TIMES_MAX } from "./revision-times.ts";
 import type { HistoryQuery, HistorySource } from "./sources.ts";
-import { displayKey, type Formatter, type Output, resultOf } from "../output.ts";
+import { displayKey } from "../display.ts";
+import { type Formatter, type Output, resultOf } from "../output.ts";
 import { warn, warnIfEmpty } from "../session.ts";
 import { formatLocalTime } from "../times.ts";
 import { type Change, changeFormatter } from "../change-output.ts";

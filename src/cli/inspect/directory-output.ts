@@ -1,6 +1,7 @@
 /** Prints what `quorate inspect` has found in a data directory. */
 import { Buffer } from "node:buffer";
-import { truncate, type Output, type Row, decodeUtf8 } from "../output.ts";
+import { truncate, decodeUtf8 } from "../display.ts";
+import type { Output, Row } from "../output.ts";
 import { warn } from "../session.ts";
 import type { LazyEntries } from "../../core/storage/entry-ranges.ts";
 import { isRecovering } from "../../core/raft/recovering.ts";
