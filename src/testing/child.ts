@@ -16,6 +16,8 @@ const PROGRAM = IS_SOURCE ? "../main.ts" : "../quorate.js";
  * Whoever can write there can also change the program. Node.js skips a cache that it cannot write.
  */
 const COMPILE_CACHE = `${IS_SOURCE ? "../.." : ".."}/node_modules/.cache/quorate`;
+/** Most objects of a start survive, so collecting them in a small young generation wastes time. */
+const YOUNG_GENERATION = "--min-semi-space-size=16";
 
 /** A paused child cannot notice that its parent has exited, so this script resumes it then. */
 const RESUME_SCRIPT =
@@ -48,10 +50,10 @@ export class Child {
     const preload = new URL(`exit-with-parent.${EXTENSION}`, import.meta.url);
     if (temporaryFolder !== undefined) preload.searchParams.set("delete", temporaryFolder);
     const responder = new URL(`probe-responder.${EXTENSION}`, import.meta.url);
-    const imports = ["--import", preload.href, "--import", responder.href];
+    const options = [YOUNG_GENERATION, "--import", preload.href, "--import", responder.href];
     const program = fileURLToPath(new URL(PROGRAM, import.meta.url));
     // Use a separate process group, so that Ctrl-C reaches only the parent.
-    const child = spawn(this.#executable, [...imports, program, ...args], {
+    const child = spawn(this.#executable, [...options, program, ...args], {
       detached: true,
       windowsHide: true,
       env,
