@@ -66,8 +66,8 @@ export type Colour = "bold" | "green" | "red" | "yellow";
 /** Each of these characters takes one column. Measuring a truncated value would be slow. */
 const NARROW = /^[ -~…]*$/;
 /**
- * Lines are joined into writes of at most this size. A pipe of Linux takes such a write whole or not
- * at all, so a message on standard error cannot land inside a line.
+ * Lines are joined into writes of at most this size. A pipe of Linux takes such a write whole or
+ * not at all, so a message on standard error cannot land inside a line.
  */
 const WRITE_BYTES_MAX = 4_096;
 

@@ -11,7 +11,10 @@ const tableOf = (row: string): string => `|Figure|Ratio|\n|---|--:|\n|${row}|`;
 test("the committed plot shows the tables of docs/BENCHMARKS.md", () => {
   const page = textOf("docs/BENCHMARKS.md");
   const ratios = ratiosIn(page);
-  expect(ratios.length).toBeGreaterThanOrEqual([...page.matchAll(/\d to [\d.]+\)/g)].length);
+  const ranges = [...page.matchAll(/\d to [\d.]+\)/g)];
+  // Each of these rows also has a ratio to Node.js, which the plot does not show.
+  const commandRows = [...page.matchAll(/^\|(Package|Executable): /gm)];
+  expect(ratios.length).toBeGreaterThanOrEqual(ranges.length - commandRows.length);
   expect(textOf("docs/images/ratios.svg"), "run: npm run docs").toBe(plotOf(ratios));
 });
 

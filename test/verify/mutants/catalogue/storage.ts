@@ -298,8 +298,8 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     edits: [
       {
         file: nodeLock,
-        from: "lost: () => checkSameInode(own, inode)",
-        to: "lost: () => (inode.ino < 0 ? checkSameInode(path, inode) : null)",
+        from: "entry === null ? null : checkSameInode(own, inode)",
+        to: "inode.ino < 0 ? checkSameInode(path, inode) : null",
       },
     ],
   },
