@@ -2,6 +2,7 @@
  * Checks that the result of an undo fits the quotas, before anything is written. The command line
  * and the console share this file.
  */
+import { bytesOf } from "./byte-string.ts";
 import type { Send, Step, Target } from "./undo.ts";
 
 interface Amount {
@@ -145,6 +146,5 @@ async function resultOf(
 }
 
 function prefixOf({ prefix, key_encoding: encoding }: QuotaJson): string {
-  if (encoding === "base64") return atob(prefix);
-  return String.fromCharCode(...new TextEncoder().encode(prefix));
+  return bytesOf(prefix, encoding);
 }

@@ -7,6 +7,7 @@
  * unbounded size, and the earlier state can come from a backup. It skips the keys of locks, because
  * a delete would free a held lock, and a put would block a released one.
  */
+import { bytesOf } from "./byte-string.ts";
 
 /** Sends a request, and resolves to its JSON. Errors have `code` and `status`. */
 export type Send = (method: "GET" | "POST", path: string, body?: object) => Promise<unknown>;
@@ -89,8 +90,6 @@ const TXN_JSON_BYTES_MAX = 8 * 1024 * 1024;
 /** The size of one of several transactions. Other writes can pass between them. */
 const BATCH_BYTES_MAX = 1024 * 1024;
 const TOO_LARGE = 413;
-/** Every engine accepts this many arguments in one call. */
-const ARGUMENTS_MAX = 8_192;
 /** The server takes the ids of the leases of TTLs from this one on. */
 const TTL_LEASE_ID_MIN = 2 ** 52;
 /** The shortest TTL that the API accepts. */
@@ -440,17 +439,4 @@ function stateOf(item: ItemJson): KeyState {
     modRevision: item.mod_revision,
     lease: ttlMs === undefined && !hasEnded ? null : { id, hasEnded, expiresAt },
   };
-}
-
-function bytesOf(text: string, encoding: string | undefined): string {
-  if (encoding === "base64") return atob(text);
-  if (!/[\u0080-\uffff]/.test(text)) return text;
-  const bytes = new TextEncoder().encode(text);
-  let byteString = "";
-  for (let from = 0; from < bytes.length; from += ARGUMENTS_MAX) {
-    // Spreading the bytes would be several times slower.
-    const part = bytes.subarray(from, from + ARGUMENTS_MAX);
-    byteString += Reflect.apply(String.fromCharCode, null, part) as string;
-  }
-  return byteString;
 }
