@@ -1,7 +1,7 @@
 /** The bundle of `quorate/testing`, with real nodes. */
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { readdirSync } from "node:fs";
+import { readdirSync, statSync } from "node:fs";
 import { createServer } from "node:net";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
@@ -41,6 +41,21 @@ function clientOf({ endpoints }, options = {}): QuorateClient {
   onTestFinished(() => client.close());
   return client;
 }
+
+test("a node keeps its compile cache in the package, and starts from it", async () => {
+  const cache = join(dirname(PROGRAM), "node_modules/.cache/quorate");
+  const start = async () => {
+    await (await startCluster({ nodes: 1 })).stop();
+    const entries = readdirSync(cache, { recursive: true, withFileTypes: true });
+    const files = entries.filter((entry) => entry.isFile());
+    const stats = files.map(({ parentPath, name }) => statSync(join(parentPath, name)));
+    return stats.reduce((largest, each) => (each.size > largest.size ? each : largest));
+  };
+  // Node.js replaces a file of the cache if it cannot use it.
+  const { ino, mtimeMs } = await start();
+  expect(await start()).toMatchObject({ ino, mtimeMs });
+  expectNothingLeft();
+});
 
 test("killLeader kills each leader in turn, and restart brings the data back", async () => {
   await using cluster = await startCluster({ nodes: 3 });
