@@ -1,7 +1,7 @@
 /** Compiles a chunk of the bundle for the single executable, both at build time and at run time. */
 import { compileFunction, type CompileFunctionOptions } from "node:vm";
 
-export type Require = (specifier: string) => unknown;
+type Require = (specifier: string) => unknown;
 
 export interface CompiledChunk {
   (exports: object, require: Require, module: object, filename: string): void;

@@ -12,8 +12,9 @@ const IS_SOURCE = import.meta.url.endsWith(".ts");
 const EXTENSION = IS_SOURCE ? "ts" : "js";
 const PROGRAM = IS_SOURCE ? "../main.ts" : "../quorate.js";
 /**
- * The nodes leave no files in the temporary directory, so their compile cache is in the package.
- * Whoever can write there can also change the program. Node.js skips a cache that it cannot write.
+ * The compile cache is stored in the package, so that nodes leave no files in the temporary
+ * directory. Cached files run as code, and this location has the same permissions as the program.
+ * If the location is read-only, Node.js runs without a cache.
  */
 const COMPILE_CACHE = `${IS_SOURCE ? "../.." : ".."}/node_modules/.cache/quorate`;
 /** Most objects of a start survive, so collecting them in a small young generation wastes time. */
