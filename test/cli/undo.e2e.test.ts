@@ -8,6 +8,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { formatLocalTime } from "../../src/cli/times.ts";
 import { QuorateClient } from "../../src/client/index.ts";
 import { call as request } from "../support/client.ts";
+import { quietTime } from "../support/quiet-time.ts";
 import { LONG_TIMEOUTS } from "../support/stable-leader.ts";
 import { until } from "../support/until.ts";
 import { CliFixture, UNREACHABLE_URL } from "./fixture.ts";
@@ -35,14 +36,6 @@ const revision = async () => String((await client.list({ limit: 1 })).revision);
 async function contents(prefix: string): Promise<string[]> {
   const entries = await Array.fromAsync(client.listAll({ prefix }));
   return entries.map(({ key, value }) => `${key}=${value}`);
-}
-
-/** A time with a whole second before the next write. */
-async function quietTime(): Promise<Date> {
-  await sleep(200);
-  const time = new Date();
-  await sleep(1_200);
-  return time;
 }
 
 test("undo reverts a prefix to a point in time, and is itself reversible", async () => {

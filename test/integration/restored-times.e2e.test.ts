@@ -1,11 +1,11 @@
 /** After a bump of the revision, the history begins at the bump, and not at the last kept write. */
 import { cpSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { printed, quorate } from "../cli/run.ts";
 import { call, put } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
+import { quietTime } from "../support/quiet-time.ts";
 import { eventually } from "../support/until.ts";
 
 test.each(["restore", "recover"])(
@@ -22,9 +22,8 @@ test.each(["restore", "recover"])(
     member.start();
     await cluster.ready();
     await put(member, "a", "lost");
-    await sleep(50);
     const readAt = (time) => call(`${url}/v1/kv/a?at=${time.toISOString()}`);
-    const lostAt = new Date();
+    const lostAt = await quietTime();
     expect((await readAt(lostAt)).body).toMatchObject({ value: "lost" });
     await member.stop();
 
