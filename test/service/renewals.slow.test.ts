@@ -202,6 +202,23 @@ describe("a renewal whose call to the leader is delayed", () => {
     expect(ttlOf(leader, held)).toBe(2 * TTL_MS);
   });
 
+  test("does not extend a lease again in a later term", async () => {
+    const { leader, follower } = await start();
+    const third = lab.nodes.find((node) => node !== leader && node !== follower);
+    const delayed = delayNextCall();
+    const renewed = follower.service.renew(LEASE, within());
+    await delayed.arrived;
+    leader.node.transfer(third.id, () => {});
+    const { deadline } = await renewed;
+    third.node.transfer(leader.id, () => {});
+    await eventually(() => expect(leader.leaders.leader).toBe(leader.id));
+    delayed.release();
+    // The late copy would be written no later than this renewal of another lease.
+    await leader.service.write({ type: "grant", id: LEASE + 1, ttlMs: TTL_MS }, within());
+    await follower.service.renew(LEASE + 1, within());
+    expect(leader.store.leases.get(LEASE).deadline).toBe(deadline);
+  });
+
   test.each([
     { late: TTL_MS / 2, later: TTL_MS, skipped: 0 },
     { late: TTL_MS / 2, later: TTL_MS, skipped: 1 },

@@ -78,8 +78,20 @@ export const slowLinks: readonly Mutation[] = [
     tests: renewalTests,
   },
   {
-    id: "X16-renewal-of-an-earlier-term",
+    id: "X16-late-renewal-changes-ttl",
     breaks: "A delayed renewal shortens a lock after the client's next renewal.",
+    edits: [
+      {
+        file: "src/service/locks/locks.ts",
+        from: 'changesTtlAt === modRevision || changesTtlAt === "any"',
+        to: "changesTtlAt !== null",
+      },
+    ],
+    tests: renewalTests,
+  },
+  {
+    id: "X16-renewal-of-an-earlier-term",
+    breaks: "A delayed renewal extends a lease again, after the next leader has confirmed it.",
     edits: [
       {
         file: "src/service/renewals/renewer.ts",
@@ -88,8 +100,8 @@ export const slowLinks: readonly Mutation[] = [
       },
       {
         file: "src/service/renewals/local-renewals.ts",
-        from: "leaders.now.term === renewal.term",
-        to: "true",
+        from: " || this.#deps.leaders.now.term !== term",
+        to: "",
       },
     ],
     tests: renewalTests,
