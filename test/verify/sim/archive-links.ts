@@ -10,6 +10,12 @@ const SLOW = [0, 0.1, 0.3, 0.5, 0.8, 1.1];
 const FAST = [4, 50];
 const PHASES = 3;
 const FEW_INTERVALS = 10;
+/**
+ * A member notices that its link has improved only at its next trial (`UploadTrials`). The pause
+ * before that trial lasts for 8 intervals and two trials, which take 5 intervals on the slowest
+ * working link. The member may then wait 2 intervals for a peer's part.
+ */
+const NOTICE_INTERVALS = 15;
 /** The archive has to match a member with this share of the best bandwidth. */
 const BANDWIDTH_SHARE = 1 / 2;
 /** A member that receives a snapshot lacks the backlog, so its bandwidth could not help. */
@@ -18,7 +24,7 @@ const NO_SNAPSHOTS = { snapshotEntries: 10_000 };
 export class LinksRun extends BacklogRun {
   /** The lag of an archive that the best member writes at every moment. */
   #idealLagMs = 0;
-  /** The bandwidths of the members in each of the last few intervals. */
+  /** The bandwidths of the members in each of the last `NOTICE_INTERVALS`. */
   #recent: (readonly number[])[] = [];
 
   constructor(seed: string) {
@@ -66,7 +72,7 @@ export class LinksRun extends BacklogRun {
     const speeds = this.nodes.map(({ id, isUp }) =>
       isUp ? this.location.links.get(id) / WRITE_BYTES_PER_MS : 0,
     );
-    this.#recent = [...this.#recent, speeds].slice(-FEW_INTERVALS);
+    this.#recent = [...this.#recent, speeds].slice(-NOTICE_INTERVALS);
     const lasting = speeds.map((_, at) => Math.min(...this.#recent.map((each) => each[at])));
     return Math.max(...lasting);
   }
