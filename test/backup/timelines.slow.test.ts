@@ -1,6 +1,6 @@
 /** Locations with several timelines: lines of restores, forks and rollbacks. */
 import { readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { extname, join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { findFork } from "../../src/backup/layout/archive-survey.ts";
@@ -204,6 +204,30 @@ test.for(["fork", "gap", "nothing"])(
       "a4",
       "n5",
     ]);
+  },
+);
+
+test.for([
+  { record: "fork", lost: [] },
+  { record: "fork", lost: [".start"] },
+  { record: "fork", lost: [".label"] },
+  { record: "fork", lost: [".start", ".label"] },
+  { record: "gap", lost: [] },
+  { record: "nothing", lost: [] },
+])(
+  "a time before a rollback is refused once that side is pruned (%o)",
+  async ({ record, lost }) => {
+    const pruned = firstCluster();
+    const filesIn = (folder) =>
+      readdirSync(folder, { recursive: true }).filter((name) => extname(name) !== ".archive");
+    const earlier = filesIn(pruned.folder);
+    const next = await pruned.rollBack(2, { at: 100, record });
+    next.write("n3");
+    for (const name of filesIn(next.folder))
+      if (earlier.includes(name) || lost.includes(extname(name))) rmSync(join(next.folder, name));
+    // The value was a3 at that time, but the backup after the rollback has only a2.
+    await expect(valueAt(next.folder, at(25))).rejects.toThrow("does not reach back");
+    expect(await valueAt(next.folder, at(100))).toBe("a2");
   },
 );
 

@@ -198,14 +198,17 @@ export function relativesOf(timeline: Timeline): readonly Timeline[] {
  * keeps the time of its last write, but the previous timeline may have later writes.
  */
 export function beginningOf(
-  { all, backups, cluster, isFork, listing, parent }: Timeline,
+  { all, backups, cluster, listing, parent }: Timeline,
   revision: number,
 ): number {
-  const { at = 0, label } = backups[0] ?? {};
+  const { at = 0, generation, label } = backups[0] ?? {};
+  // Once the earlier generations are pruned, nothing may show that a rollback has ended them.
+  const mayFollowRollback = generation !== 1;
   // The origin may be lost, so any cluster with an earlier backup may be the predecessor.
   const isEarlier = (other: Timeline): boolean =>
     other.cluster !== cluster && other.backups.some((backup) => backup.at <= at);
-  const mayHavePredecessor = isFork || (parent ?? listing.origin) !== null || all.some(isEarlier);
+  const mayHavePredecessor =
+    mayFollowRollback || (parent ?? listing.origin) !== null || all.some(isEarlier);
   return mayHavePredecessor && revision <= (label?.revision ?? revision) ? at : 0;
 }
 
