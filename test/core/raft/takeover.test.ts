@@ -42,3 +42,11 @@ test("a follower does not support a takeover from a new leader for that stall", 
   const response = messagesAfterPersist.find(({ type }) => type === "preVoteResponse");
   expect(response).toMatchObject({ granted: false });
 });
+
+test("a stalled follower stops polling once its leader is silent, and then campaigns", () => {
+  const node = stalledFollower();
+  const polledAt = node.now;
+  while (!node.tick().messages.some(({ type }) => type === "preVote"))
+    expect(node.now).toBeLessThan(polledAt + 3 * ELECTION_MS);
+  expect(node.raft.core.role.kind).toBe("precandidate");
+});
