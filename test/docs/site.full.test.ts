@@ -16,6 +16,6 @@ test.skipIf(toolMissing !== null)("make site builds the docs site", async (conte
   const page = readFileSync(join(ROOT, "docs/site/dist/docs/SECURITY.html"), "utf8");
   expect(page).toContain('href="/docs/CONFIGURATION.html"');
   const htmlOf = (name: string) => readFileSync(join(ROOT, `docs/site/dist/docs/${name}`), "utf8");
-  expect(htmlOf("OPERATIONS.html")).toContain('id="lost-quorum"');
+  expect(htmlOf("MEMBERS.html")).toContain('id="lost-quorum"');
   expect(htmlOf("ETCD.html")).toContain('id="use-etcds-clients"');
 });
