@@ -231,6 +231,14 @@ test.for([
   },
 );
 
+test("a backup that has no label and a date in the future hides no time", async () => {
+  const dateOf = (revision) => (revision === 2 ? 86_400_000 : 0);
+  const { folder } = await archive({ dateOf });
+  const [timeline] = await listTimelines(new FolderTarget(folder));
+  const backups = timeline.backups.with(0, { ...timeline.backups[0], label: null, generation: 0 });
+  expect(beginningOf({ ...timeline, backups }, 7)).toBe(0);
+});
+
 describe("a running node's advice at a fork", () => {
   const adviceOf = (folder, cluster) =>
     findFork({ target: new FolderTarget(folder), cluster, pause: async () => {} }, []);

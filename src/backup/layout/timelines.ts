@@ -201,7 +201,9 @@ export function beginningOf(
   { all, backups, cluster, listing, parent }: Timeline,
   revision: number,
 ): number {
-  const { at = 0, generation, label } = backups[0] ?? {};
+  // A backup without a label may come first only because its date is wrong.
+  const first = backups.find(({ label }) => label !== null) ?? backups[0];
+  const { at = 0, generation, label } = first ?? {};
   // Once the earlier generations are pruned, nothing may show that a rollback has ended them.
   const mayFollowRollback = generation !== 1;
   // The origin may be lost, so any cluster with an earlier backup may be the predecessor.
