@@ -1,5 +1,6 @@
 /** `quorate import etcd` deletes only what it has provably copied, and reports what it omits. */
 import { expect, onTestFinished, test } from "vitest";
+import { until } from "../support/until.ts";
 import { CliFixture } from "./fixture.ts";
 
 /** A Quorate node stands in for etcd. */
@@ -43,6 +44,39 @@ test("a second import deletes a copied key that etcd has since changed and delet
   await run(source, "put a 2", "del a");
   expect((await copy()).code).toBe(0);
   expect(await keysOf(target)).toBe('{"key":"b","value":"1"}\n');
+});
+
+test.each([
+  { flags: [], kept: ["web/later", "web/own", "web/reused"], code: 3 },
+  { flags: ["--delete-extra"], kept: ["web/later"], code: 0 },
+])("a new snapshot during --follow $flags leaves $kept", async ({ flags, kept, code }) => {
+  const { source, target } = await twoClusters();
+  const has = async (key: string) => (await target.call(["get", key])).code === 0;
+  await run(target, "put outside 1");
+  await run(source, "put web/copied 1", "put web/reused 1");
+  const args = ["import", "etcd", "--from", source.endpoints, "--prefix", "web/", "--follow"];
+  const running = target.start([...args, ...flags]);
+  await running.printed('"copied"');
+  await run(source, "del web/reused", "put web/followed 1");
+  await until("the changes are copied", () => has("web/followed"));
+  await run(target, "put web/own mine", "put web/reused mine");
+
+  // The restart ends the import's watch, so that the import misses the deletes.
+  running.signal("SIGSTOP");
+  await source.cluster.members[0].kill();
+  source.cluster.members[0].start();
+  await until("etcd is back", async () => (await source.call(["put", "other", "1"])).code === 0);
+  await run(source, "del web/copied", "del web/followed", "put other 2");
+  const { revision } = JSON.parse((await source.call(["put", "web/later", "1"])).stdout);
+  await run(source, `compact ${revision}`);
+  running.signal("SIGCONT");
+  await until("the new snapshot is copied", () => has("web/later"));
+  running.signal("SIGINT");
+
+  const ended = await running.ended;
+  const lines = (await keysOf(target)).trim().split("\n");
+  expect(lines.map((line) => JSON.parse(line).key)).toEqual(["outside", ...kept]);
+  expect(ended).toMatchObject({ code, stderr: expect.stringContaining("a new snapshot") });
 });
 
 test("an import that leaves out the user who runs it is partial", async () => {

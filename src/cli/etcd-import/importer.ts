@@ -82,6 +82,8 @@ class EtcdImporter {
   readonly #isKeySelected: (key: Key) => boolean;
   /** The last etcd revision that was queued for the target, or 0 before the first copy. */
   #revision = 0;
+  /** The keys that etcd had at `#revision`. A later snapshot may not record their deletes. */
+  #copiedKeys = new Set<Key>();
   /** The users that were copied. */
   #auth: AuthData | null = null;
   /** The target's user that runs the import. Null if there is none, or it is the --from-user. */
@@ -263,14 +265,18 @@ class EtcdImporter {
       // History that etcd compacted was not copied, so compact the target at the same revision.
       if (keys.compactRevision > plan.revision) await this.#target.compact(keys.compactRevision);
       this.#revision = keys.revision;
+      this.#copiedKeys = new Set(keys.live());
       this.#progress.end();
       return keys.liveKeys;
     });
   }
 
   async #plan(database: EtcdDatabase): Promise<ImportPlan> {
-    const plan = await planImport(database, this.#target, this.#options.prefix);
-    if (!this.hasWritten && !this.#options.deletesExtra) refuseForeign(plan.foreign);
+    const { prefix, deletesExtra } = this.#options;
+    const mayDelete = (key: Key) => deletesExtra || this.#copiedKeys.has(key);
+    const plan = await planImport(database, this.#target, { prefix, mayDelete });
+    // If another client writes a key during the import, the final comparison reports that key.
+    if (!this.hasWritten) refuseForeign(plan.foreign);
     return plan;
   }
 
@@ -365,6 +371,10 @@ class EtcdImporter {
     for (const { lease } of wanted) await this.#leases.hold(lease);
     for (const change of wanted) await this.#batches.add(change);
     await this.#batches.endRevision();
+    for (const { key, value } of wanted) {
+      if (value === null) this.#copiedKeys.delete(key);
+      else this.#copiedKeys.add(key);
+    }
     this.#revision = changes.at(-1)?.modRevision ?? this.#revision;
   }
 

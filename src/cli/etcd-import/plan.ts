@@ -9,10 +9,16 @@ import type { ImportTarget } from "./target.ts";
 export interface ImportPlan {
   /** The revision of the cluster before the changes. */
   readonly revision: number;
-  /** Keys of the target that etcd does not have, and whose version is not in etcd's history. */
+  /** Keys of the target that etcd does not have, and that the import must not delete. */
   readonly foreign: readonly Key[];
-  /** The changes in the order to apply them, including deletions of the foreign keys. */
+  /** The changes in the order to apply them. */
   changes(): Iterable<KeyRecord>;
+}
+
+export interface PlanOptions {
+  readonly prefix: string;
+  /** Whether a key may be deleted although its version is not in etcd's history. */
+  readonly mayDelete: (key: Key) => boolean;
 }
 
 /**
@@ -22,25 +28,26 @@ export interface ImportPlan {
 export async function planImport(
   database: EtcdDatabase,
   target: ImportTarget,
-  prefix: string,
+  { prefix, mayDelete }: PlanOptions,
 ): Promise<ImportPlan> {
   const { keys } = database;
   const revision = await target.revision();
   const present = new Map<Key, string>();
   for await (const each of target.keys(prefix)) present.set(each.key, fingerprintOf(each));
   const isPresent = (record: KeyRecord) => present.get(record.key) === fingerprintOf(record);
-  const extra = [...present.keys()].filter((key) => {
-    const last = keys.lastOf(key);
-    return last === null || (!last.isLive && last.revision <= revision);
-  });
+  const missing = [...present.keys()].filter((key) => keys.lastOf(key)?.isLive !== true);
   // A target key that etcd no longer has counts as imported only if it matches etcd's history.
   // Compaction removes deleted keys from that history, so they count as foreign.
-  const foreign = new Set([...present.keys()].filter((key) => keys.lastOf(key)?.isLive !== true));
+  const foreign = new Set(missing.filter((key) => !mayDelete(key)));
   for (const record of foreign.size > 0 ? keys.records() : []) {
     if (record.value !== null && foreign.has(record.key) && isPresent(record)) {
       foreign.delete(record.key);
     }
   }
+  // The replay of etcd's history deletes the keys that etcd has deleted after `revision`.
+  const extra = missing.filter(
+    (key) => !foreign.has(key) && (keys.lastOf(key)?.revision ?? 0) <= revision,
+  );
   function* changes(): Generator<KeyRecord, void> {
     const withLease = (record: KeyRecord) => ({ ...record, lease: database.leaseOf(record) });
     for (const record of keys.records()) {

@@ -126,6 +126,11 @@ export class KeyScan {
     return { revision: slot.lastRevision, offset: slot.lastOffset, isLive: slot.lease !== null };
   }
 
+  /** The keys that exist at the last revision. */
+  *live(): Generator<Key, void> {
+    for (const [key, { lease }] of this.#slots.entries()) if (lease !== null) yield key;
+  }
+
   /** The key's lease at the last revision, or 0 if it has none. */
   leaseOf(key: Key): LeaseId {
     return this.#slots.get(key)?.lease ?? 0;
