@@ -1,22 +1,24 @@
 /** A copy of the sources in which bugs can be planted. */
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import {
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { filesOf, type Mutation, mutate } from "./mutation.ts";
 
-/** The files that tests need, including the docs. node_modules is linked instead. */
-const COPIED = [
-  "src",
-  "test",
-  "bench",
-  "dev",
-  "docs",
-  "deploy",
-  "examples",
-  "package.json",
-  "tsconfig.json",
-  "vitest.config.ts",
-];
+/** Lists the files that git does not ignore, because a test may read any of them. */
+function projectFiles(root: string): string[] {
+  const args = ["ls-files", "-z", "--cached", "--others", "--exclude-standard"];
+  const files = execFileSync("git", args, { cwd: root, encoding: "utf8" }).split("\0");
+  return files.filter((file) => file !== "" && existsSync(join(root, file)));
+}
 
 export class Scratch {
   readonly path: string;
@@ -24,9 +26,7 @@ export class Scratch {
   /** Copies the project at `root` into a temporary directory. */
   constructor(root: string) {
     this.path = mkdtempSync(join(tmpdir(), "quorate-mutants-"));
-    for (const name of COPIED) {
-      cpSync(join(root, name), join(this.path, name), { recursive: true });
-    }
+    for (const file of projectFiles(root)) cpSync(join(root, file), join(this.path, file));
     symlinkSync(join(root, "node_modules"), join(this.path, "node_modules"));
   }
 
