@@ -19,6 +19,7 @@ export const RELEASES = [
   { version: "0.10.0", commit: "e443a83", format: 5, readBytesMax: 16 * MIB },
   { version: "0.11.0", commit: "68ac77e", format: 5, readBytesMax: 16 * MIB },
   { version: "0.12.0", commit: "59d997d", format: 5, readBytesMax: 16 * MIB },
+  { version: "0.13.0", commit: "8b9a3d7", format: 5, readBytesMax: 16 * MIB },
 ] as const;
 
 export interface Recorded {
