@@ -8,7 +8,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyRequest } from "fastify";
 import type { z } from "zod";
 import { type Key, KEY_BYTES_MAX, keyFromBytes } from "../core/kv/mvcc/key.ts";
-import { scanJson } from "../lib/json-scanner.ts";
+import { type JsonScan, type JsonShape, scanJson } from "../lib/json-scanner.ts";
 import { InputError } from "../lib/input-error.ts";
 import { countFields, repetitionsIn } from "../lib/repeated-fields.ts";
 import { toUtf8 } from "../lib/text.nodejs.ts";
@@ -27,16 +27,32 @@ export type JsonObject = Readonly<Record<string, unknown>>;
  * Reads a body that must be a JSON object. A body without a content type counts as JSON. If the
  * body is something else, `errorHint` is added to the error.
  */
-export function jsonFields({ headers, body }: FastifyRequest, errorHint?: string): JsonObject {
-  const bytes = bytesIn(body);
+export function jsonFields(request: FastifyRequest, errorHint?: string): JsonObject {
   try {
-    if (!isOneOf([JSON_TYPE], headers["content-type"])) throw wrongType([JSON_TYPE]);
-    checkWhole(headers, bytes);
-    return parseObject(bytes, headers["content-type"]);
+    return parseObject(scanBody(request));
   } catch (error) {
-    if (errorHint === undefined || !(error instanceof HttpError)) throw error;
+    const isOfContent = error instanceof HttpError && error !== request.body;
+    if (errorHint === undefined || !isOfContent) throw error;
     throw new HttpError(error.code, `${error.message}; ${errorHint}`);
   }
+}
+
+/** A body whose structure is within the limits, and which has not been parsed yet. */
+export interface ScannedBody extends Omit<JsonScan, "excess"> {
+  /** In UTF-8. */
+  readonly bytes: Buffer;
+}
+
+/** Checks the type of a JSON body, and the size of its structure. Throws HttpError. */
+export function scanBody({ headers, body }: FastifyRequest, limits?: JsonShape): ScannedBody {
+  const received = bytesIn(body);
+  if (!isOneOf([JSON_TYPE], headers["content-type"])) throw wrongType([JSON_TYPE]);
+  checkWhole(headers, received);
+  if (received.length === 0) throw new HttpError("INVALID_JSON", "the request body is missing");
+  const bytes = utf8Of(received, headers["content-type"] ?? "");
+  const { excess, fields, outside } = scanJson(bytes, limits);
+  if (excess !== null) throw invalidJsonError(excess);
+  return { bytes, fields, outside };
 }
 
 /**
@@ -79,19 +95,24 @@ export function rejectBodyOfRead({ body }: FastifyRequest): void {
   throw invalidParam("a GET takes no body: give its options as parameters (curl --get)");
 }
 
-/** Checks all fields of a body. Throws ServiceError that names the field and what is wrong. */
+/**
+ * Checks all fields of a body, or of its part at the path `parent`. Throws ServiceError that names
+ * the field and what is wrong.
+ */
 export function validateBody<Schema extends z.ZodType>(
   schema: Schema,
   fields: unknown,
+  parent: readonly PropertyKey[] = [],
 ): z.output<Schema> {
   const result = schema.safeParse(fields);
   if (result.success) return result.data;
   const issue = mostRelevantIssue(result.error.issues);
+  const path = [...parent, ...(issue?.path ?? [])];
   if (issue?.code === "unrecognized_keys") {
-    const names = issue.keys.map((name) => `"${[...issue.path, name].join(".")}"`).join(", ");
+    const names = issue.keys.map((name) => `"${[...path, name].join(".")}"`).join(", ");
     throw invalidParam(`the body has unknown fields: ${names}`);
   }
-  const { path = [], message = "" } = issue ?? {};
+  const { message = "" } = issue ?? {};
   const why = message
     .replace(/^Invalid \w+: /, "")
     .replace("received undefined", "but it is missing");
@@ -195,9 +216,9 @@ function bytesIn(body: unknown): Buffer {
   return Buffer.isBuffer(body) ? body : Buffer.alloc(0);
 }
 
-function parseObject(body: Buffer, contentType = ""): JsonObject {
-  if (body.length === 0) throw new HttpError("INVALID_JSON", "the request body is missing");
-  const value = parseJson(utf8Of(body, contentType));
+/** Throws HttpError unless the body is a JSON object. */
+export function parseObject(body: ScannedBody): JsonObject {
+  const value = parseJson(body);
   if (typeof value === "object" && value !== null && !Array.isArray(value))
     return value as JsonObject;
   throw new HttpError("INVALID_JSON", "the body is not a JSON object");
@@ -212,10 +233,8 @@ function utf8Of(body: Buffer, contentType: string): Buffer {
   }
 }
 
-/** Parses JSON within limits. Refuses a repeated field, whose first value would be ignored. */
-function parseJson(bytes: Buffer): unknown {
-  const { excess, fields } = scanJson(bytes);
-  if (excess !== null) throw invalidJsonError(excess);
+/** Refuses a repeated field, whose first value would be ignored. */
+function parseJson({ bytes, fields }: ScannedBody): unknown {
   const text = bytes.toString();
   const value = parseText(text);
   if (countFields(value) === fields) return value;

@@ -116,6 +116,8 @@ interface Declaration<Shape extends z.core.$ZodLooseShape, Schema>
   readonly query?: Shape;
   /** The schema of the JSON body. If omitted, the route takes no body. */
   readonly body?: Schema;
+  /** Describes a JSON body that the handler reads and validates itself, in place of `body`. */
+  readonly unreadBody?: z.ZodType;
   /** Handles requests that accept `text/event-stream`, by watching the same resource. */
   readonly watch?: Route["watch"];
   readonly handle: Handler<QueryValues<Shape>, BodyOf<Schema>>;
@@ -125,6 +127,7 @@ interface Declaration<Shape extends z.core.$ZodLooseShape, Schema>
 export interface Route extends RouteDescription {
   readonly query: z.ZodObject;
   readonly body?: z.ZodType | undefined;
+  readonly unreadBody?: z.ZodType | undefined;
   readonly watch?: { readonly query: z.ZodObject; readonly handle: Handler } | undefined;
   readonly handle: Handler;
 }
@@ -136,7 +139,8 @@ export function route<
 >(declared: Declaration<Shape, Schema>): Omit<Route, "tag"> {
   const { path, methods = ["get"], query = commonParams } = declared;
   const headers = methods[0] === "get" ? COMMON_REQUEST_HEADERS : IDEMPOTENT_WRITE_HEADERS;
-  const whole = { methods, headers, example: { url: path }, ...declared };
+  const body = declared.body ?? declared.unreadBody;
+  const whole = { methods, headers, example: { url: path }, ...declared, body };
   const errors = [...declared.errors, ...inputErrors(whole), ...AUTH_ERRORS];
   // The cast is safe, because the handler only receives input that these schemas validated.
   return { ...whole, errors, query: z.strictObject(query) } as unknown as Route;
@@ -283,8 +287,9 @@ const NO_BODY = { body: undefined, raw: null };
 
 function bodyOf(
   request: FastifyRequest,
-  { methods, body: schema, bytes, isBodyOptional, errorHint }: Route,
+  { methods, body: schema, unreadBody, bytes, isBodyOptional, errorHint }: Route,
 ): Pick<RouteContext, "body" | "raw"> {
+  if (unreadBody !== undefined) return NO_BODY;
   if (schema === undefined) {
     if (methods[0] === "get") rejectBodyOfRead(request);
     else rejectBody(request);

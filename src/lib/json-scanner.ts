@@ -4,13 +4,13 @@
  */
 import { InputBuffer } from "./input-buffer.ts";
 
-/** The limit on properties and array items: several times what the largest transaction needs. */
+/** The limit on properties and array items: several times what a batch of keys needs. */
 const JSON_PARTS_MAX = 10_000;
 /** The limit on bytes outside strings and whitespace, which are the slowest to parse. */
 export const JSON_NON_STRING_BYTES_MAX = 256 * 1024;
 /** The nesting limit: several times what any request needs. */
 const JSON_DEPTH_MAX = 16;
-const DEFAULT_LIMITS = {
+export const DEFAULT_JSON_LIMITS: JsonShape = {
   parts: JSON_PARTS_MAX,
   depth: JSON_DEPTH_MAX,
   outside: JSON_NON_STRING_BYTES_MAX,
@@ -21,11 +21,13 @@ export interface JsonScan {
   readonly excess: string | null;
   /** The number of fields in all objects, if the text is valid and within the limits. */
   readonly fields: number;
+  /** See `JsonShape`. */
+  readonly outside: number;
 }
 
-export function scanJson(text: Uint8Array, limits: JsonShape = DEFAULT_LIMITS): JsonScan {
+export function scanJson(text: Uint8Array, limits: JsonShape = DEFAULT_JSON_LIMITS): JsonScan {
   const shape = measureShape(text, limits.outside);
-  return { excess: excessOf(shape, limits), fields: shape.colons };
+  return { excess: excessOf(shape, limits), fields: shape.colons, outside: shape.outside };
 }
 
 function excessOf({ parts, depth, outside }: JsonShape, limits: JsonShape): string | null {

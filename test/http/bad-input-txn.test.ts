@@ -130,8 +130,8 @@ describe("POST /v1/txn", () => {
     }
   });
 
-  test("rejects more than 128 compares or operations", async () => {
-    for (const count of [129, 1_000]) {
+  test("rejects more than 10,000 compares or operations", async () => {
+    for (const count of [10_001, 20_000]) {
       const refusal = { code: "INVALID_PARAM", message: new RegExp(`has ${count} parts`) } as const;
       const ops = list(count, (at) => put(`k${at}`));
       await txn(`{"success":${ops}}`, refusal);

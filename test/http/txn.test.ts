@@ -96,8 +96,8 @@ describe("transactions", () => {
     ],
     [
       "too many operations",
-      { success: Array.from({ length: 129 }, (_, at) => op(`k${at}`)) },
-      /128/,
+      { success: Array.from({ length: 10_001 }, (_, at) => op(`k${at}`)) },
+      /10000/,
     ],
     ["an unknown operation", { success: [{ move: { key: "a" } }] }, /success.0/],
     ["a two-target compare", { compare: [{ key: "a", version: 1, exists: true }] }, /exactly one/],

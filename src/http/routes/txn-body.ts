@@ -1,10 +1,9 @@
 /** The schemas of transaction bodies, and their conversion to operations. */
 import { z } from "zod";
 import type { Compare } from "../../core/kv/commands/compare.ts";
-import { type Operation, type Txn, TXN_LENGTH_MAX } from "../../core/kv/commands/operation.ts";
+import { LONG_TXN_LENGTH_MAX, type Operation } from "../../core/kv/commands/operation.ts";
 import { type KeyRange, prefixRange } from "../../core/kv/mvcc/query.ts";
-import { validateTxn } from "../../core/kv/commands/validate-txn.ts";
-import { parseKey, parsePrefix, parseValue } from "../body.ts";
+import { parseKey, parsePrefix, parseValue, validateBody } from "../body.ts";
 import { component } from "../openapi/common.ts";
 import { leaseId, ttlOrKeep } from "../params.ts";
 import { invalidParam } from "../errors.ts";
@@ -79,29 +78,35 @@ const operationSchema = z
 
 function list<Part extends z.ZodType>(part: Part) {
   const error = ({ input }: { readonly input?: unknown }) =>
-    `it has ${(input as unknown[]).length} parts, but the maximum is ${TXN_LENGTH_MAX}`;
-  return z.array(part).max(TXN_LENGTH_MAX, { error }).default([]);
+    `it has ${(input as unknown[]).length} parts, but the maximum is ${LONG_TXN_LENGTH_MAX}`;
+  return z.array(part).max(LONG_TXN_LENGTH_MAX, { error }).default([]);
+}
+
+function listsOf<Comparison extends z.ZodType, Item extends z.ZodType>(
+  comparison: Comparison,
+  operation: Item,
+) {
+  return z.strictObject({
+    compare: list(comparison),
+    success: list(operation),
+    failure: list(operation),
+  });
 }
 
 /** The body of `POST /v1/txn`. */
-export const txnBody = z
-  .strictObject({
-    compare: list(compareSchema),
-    success: list(operationSchema),
-    failure: list(operationSchema),
-  })
-  .meta({ id: "TxnRequest" });
+export const txnBody = listsOf(compareSchema, operationSchema).meta({ id: "TxnRequest" });
 
-/** Reads a transaction from the body. Throws ServiceError. */
-export function txnFromBody(body: z.output<typeof txnBody>): Txn {
-  const txn = {
-    compares: body.compare.map(compareFrom),
-    success: body.success.map(operationFrom),
-    failure: body.failure.map(operationFrom),
-  };
-  const problem = validateTxn(txn);
-  if (problem !== null) throw invalidParam(problem);
-  return txn;
+/** The body without its items. Validating all at once would build an error for each wrong one. */
+export const txnOutline = listsOf(z.unknown(), z.unknown());
+
+/** Reads the comparison at `path` in the body. Throws ServiceError. */
+export function readCompare(item: unknown, path: readonly PropertyKey[]): Compare {
+  return compareFrom(validateBody(compareSchema, item, path));
+}
+
+/** Reads the operation at `path` in the body. Throws ServiceError. */
+export function readOperation(item: unknown, path: readonly PropertyKey[]): Operation {
+  return operationFrom(validateBody(operationSchema, item, path));
 }
 
 function compareFrom(given: z.output<typeof compareSchema>): Compare {

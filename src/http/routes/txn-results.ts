@@ -4,9 +4,9 @@ import { unreachable } from "../../lib/assert.ts";
 import { serializeItem, serializeMetadata } from "./serializers.ts";
 import { LazyArray } from "../incremental-json.ts";
 
-/** Lists of keys are serialized lazily, because results can be large. */
-export function serializeResults(results: readonly OperationResult[]): unknown[] {
-  return results.map(serializeResult);
+/** All lists are serialized lazily, because results can be large. */
+export function serializeResults(results: readonly OperationResult[]): LazyArray<OperationResult> {
+  return new LazyArray(results, serializeResult);
 }
 
 function serializeResult(result: OperationResult): unknown {

@@ -17,7 +17,8 @@ import { jsonResponse, writeHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { deleteResult, txnResult } from "../openapi/responses.ts";
 import { explainMissingTtl } from "./keys.ts";
-import { encoding, parsePrefixRange, txnBody, txnFromBody } from "./txn-body.ts";
+import { encoding, parsePrefixRange, txnBody } from "./txn-body.ts";
+import { readTxn } from "./txn-request.ts";
 import { serializeResults } from "./txn-results.ts";
 
 export const txnRoutes = [
@@ -58,12 +59,13 @@ export const txnRoutes = [
     summary: "Run a transaction",
     description:
       "Runs the success operations if all compares hold, otherwise the failure operations, as " +
-      "one log entry and one revision. The limits are 128 operations and 8 MiB in total. A " +
+      "one log entry and one revision. Each list has at most 10,000 items, and the body at most " +
+      "8 MiB. With an idempotency key, each list has at most 128 items. A " +
       "compare names exactly one of version, mod_revision, create_revision, lease, value and " +
       "exists; a get names a key or a prefix. A transaction that can write is rejected if it " +
       "would read more than 50,000 keys or 16 MiB: use a list instead.",
     query: { ...commonParams, fail: z.enum(["409"], "use 409, or leave it out").optional() },
-    body: txnBody,
+    unreadBody: txnBody,
     successes: { 200: json(txnResult, TXN_RESPONSE_HEADERS) },
     errors: [
       ...WRITE_ERRORS,
@@ -85,8 +87,8 @@ export const txnRoutes = [
         failure: [{ get: { key: "app/color" } }],
       },
     },
-    async handle({ service, call, query: { fail }, body }) {
-      const txn = txnFromBody(body);
+    async handle({ service, call, request, scope, query: { fail } }) {
+      const txn = await readTxn(request, scope);
       if (fail !== undefined && txn.failure.length > 0) {
         throw invalidParam('fail=409 cannot be used with operations in "failure"');
       }

@@ -117,8 +117,12 @@ export function validateIdempotent({ key, command }: Omit<IdempotentCommand, "ty
       `an idempotency key has 1 to ${FIXED_RULES.idempotencyKeyMax} visible characters`,
     );
   }
-  const isAllowed =
-    command.type === "txn" ? !isLargeTxn(command) : allowsIdempotencyKey(command.type);
+  if (command.type === "txn" && isLargeTxn(command)) {
+    const size = `more than ${FIXED_RULES.txnLengthMax} items in a list`;
+    const remedy = "guard it with comparisons, and send it without the key";
+    return invalid(`a transaction with ${size} cannot have an idempotency key: ${remedy}`);
+  }
+  const isAllowed = allowsIdempotencyKey(command.type);
   return isAllowed ? null : invalid("this command cannot have an idempotency key");
 }
 
