@@ -1,6 +1,7 @@
 /** Writes the audit log as JSON lines to a file or to standard output. See docs/SECURITY.md. */
 import { fstatSync, openSync } from "node:fs";
 import { stat } from "node:fs/promises";
+import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/promises";
 import { byteStringToText } from "../lib/buffer.nodejs.ts";
 import { serializeKeys } from "../http/routes/serializers.ts";
 import { BOUND_BYTES_MAX } from "../core/kv/mvcc/key.ts";
@@ -27,6 +28,11 @@ export interface AuditOptions {
 const STDOUT = 1;
 /** The usual length of a line without its keys. */
 const LINE_CHARS = 170;
+/** The records that are written at once. A transaction with an idempotency key has no more. */
+const PIECE_RECORDS = 384;
+/** How long a request with more records waits for a slow log in total, and how often it checks. */
+const BACKLOG_WAIT_MS = 2_000;
+const BACKLOG_CHECK_MS = 2;
 /** How often to check whether the file was rotated. */
 const ROTATION_CHECK_MS = 1_000;
 /** The audit log reveals who accessed which keys, so only its owner may read it. */
@@ -52,28 +58,35 @@ export function openAuditLog({ node, path, isStrict, log }: AuditOptions, jobs: 
   const limit = new RateLimit(LIMIT);
   let omitted = 0;
   let reservedChars = 0;
+  function record(entry: AuditRecord): void {
+    if (UNAUTHENTICATED_RESULTS.includes(entry.result)) {
+      const now = performance.now();
+      if (limit.waitMs(entry.client, now) > 0) {
+        omitted += 1;
+        return;
+      }
+      limit.take(entry.client, now);
+    }
+    const line = { ...lineOf(node, entry), ...(omitted > 0 && { omitted }) };
+    omitted = 0;
+    const text = `${JSON.stringify(line)}\n`;
+    // Sign-ins skip the check for a writable log, so they must respect the buffer limit.
+    if (isStrict && entry.action !== "sign in") sink.writeAlways(text);
+    else sink.write(text);
+  }
   return {
     get lostLines() {
       return sink.lostLines;
     },
-    record(record) {
-      if (UNAUTHENTICATED_RESULTS.includes(record.result)) {
-        const now = performance.now();
-        if (limit.waitMs(record.client, now) > 0) {
-          omitted += 1;
-          return;
-        }
-        limit.take(record.client, now);
-      }
-      const line = { ...lineOf(node, record), ...(omitted > 0 && { omitted }) };
-      omitted = 0;
-      const text = `${JSON.stringify(line)}\n`;
-      // Sign-ins skip the check for a writable log, so they must respect the buffer limit.
-      if (isStrict && record.action !== "sign in") sink.writeAlways(text);
-      else sink.write(text);
+    record,
+    recordAll(records) {
+      if (records.length > PIECE_RECORDS) return recordInPieces(records, { sink, record });
+      for (const each of records) record(each);
+      return null;
     },
     reserve(actions) {
-      const chars = actions.reduce((sum, action) => sum + charsOf(action), 0);
+      const firstPiece = actions.slice(0, PIECE_RECORDS);
+      const chars = firstPiece.reduce((sum, action) => sum + charsOf(action), 0);
       reservedChars += chars;
       return () => {
         reservedChars -= chars;
@@ -85,6 +98,22 @@ export function openAuditLog({ node, path, isStrict, log }: AuditOptions, jobs: 
       throw new ServiceError("NOT_READY", `${text}: check ${path} on that node`);
     },
   };
+}
+
+/** The lines of one large transaction can exceed the buffer, which other requests need too. */
+async function recordInPieces(
+  records: readonly AuditRecord[],
+  { sink, record }: { readonly sink: LogSink; readonly record: AuditLog["record"] },
+): Promise<void> {
+  let waitedMs = 0;
+  for (const [at, each] of records.entries()) {
+    if (at % PIECE_RECORDS === 0) await nextIteration();
+    while (sink.isHalfFull && waitedMs < BACKLOG_WAIT_MS) {
+      await sleep(BACKLOG_CHECK_MS);
+      waitedMs += BACKLOG_CHECK_MS;
+    }
+    record(each);
+  }
 }
 
 function openFile(path: string): number {

@@ -258,7 +258,7 @@ export class Reads {
     permissions.authorize(call, "user");
     const slices = store.readTxn(txn, userOf(call), bytesMax);
     const result = await inSlices(scheduler, { ...call, resultBytes: bytes }, slices);
-    permissions.recordResult(call, command, result);
+    await permissions.recordResult(call, command, result);
     if (!result.ok) throw refusalError(result);
     this.#deps.traffic.onRead(call, firstKeyOf(txn), readBytesOf(result.txn));
     reserveBeyondEstimate(call, resultBytes(result));

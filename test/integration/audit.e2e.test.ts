@@ -203,6 +203,34 @@ test("with --audit-failure refuse, every write is logged even if the buffer fill
   expect(readFileSync(path, "utf8").match(/hidden/g)).toHaveLength(18);
 });
 
+test.each(["ignore", "refuse"])(
+  "with --audit-failure %s, the largest transactions lose no line and fail no other request",
+  async (failure) => {
+    const folder = temporaryDirectory();
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const path = join(folder, "audit.jsonl");
+    const node = await nodeWith({ "audit-log": path, "audit-failure": failure });
+    const txn = (name: string) => {
+      const keys = Array.from({ length: 10_000 }, (_, at) => `${name}/${"k".repeat(150)}/${at}`);
+      const compare = keys.map((key) => ({ key, exists: false }));
+      const operationOf = (key) =>
+        name === "read" ? { get: { key } } : { put: { key, value: "" } };
+      const body = { compare, success: keys.map(operationOf) };
+      return call(`${node.url}/v1/txn?timeout=60s`, { method: "POST", body });
+    };
+    let isDone = false;
+    const large = Promise.all(["a", "b", "read"].map(txn)).finally(() => (isDone = true));
+    const small = [];
+    const write = { method: "PUT", body: { value: "" } };
+    do small.push(await call(`${node.url}/keys/small/?timeout=60s`, write));
+    while (!isDone);
+    expect([...(await large), ...small].filter(({ status }) => status >= 300)).toEqual([]);
+    await put(node, "end", "");
+    await until("the last line is logged", () => wholeLines(path).at(-1)?.includes('"end"'));
+    expect(wholeLines(path)).toHaveLength(60_000 + small.length + 1);
+  },
+);
+
 test("no audit line is lost when the file is rotated or the node stops", async () => {
   const folder = temporaryDirectory();
   onTestFinished(() => rmSync(folder, { recursive: true }));

@@ -6,6 +6,8 @@ import { isatty } from "node:tty";
 const BUFFER_CHARS_MAX = 4 * 1024 * 1024;
 /** The time between two attempts to write after an error. */
 const RETRY_MS = 100;
+/** The first delay if a pipe is full. It doubles, and the write counts as failed at `RETRY_MS`. */
+const FULL_PIPE_RETRY_MS = 1;
 /** The timeout for the final flush when the process exits. */
 const FLUSH_TIMEOUT_MS = 1_000;
 /** The retry interval during the final flush. */
@@ -29,6 +31,7 @@ export class LogSink {
   #threadWrite: { readonly since: number; readonly size: number } | null = null;
   #dropped = 0;
   #lost = 0;
+  #fullPipeRetryMs = FULL_PIPE_RETRY_MS;
   /** Whether the last write has failed. */
   hasFailed = false;
 
@@ -56,6 +59,11 @@ export class LogSink {
   /** Whether the buffer has room for `chars` more characters. */
   hasRoom(chars: number): boolean {
     return this.#buffer.length + chars <= BUFFER_CHARS_MAX;
+  }
+
+  /** Whether a writer that can wait should do so, and leave the rest of the buffer to others. */
+  get isHalfFull(): boolean {
+    return !this.hasRoom(BUFFER_CHARS_MAX / 2);
   }
 
   /** Drops the line if there is no room. */
@@ -110,11 +118,20 @@ export class LogSink {
     if (!this.#isBusy) return this.#reportDropped();
     this.#writeBytes(this.#rest, (error, count) => {
       this.#rest = this.#rest.subarray(count);
-      this.hasFailed = error !== null;
       // Retry after any error: a full disk can be freed, and a named pipe can get a new reader.
-      if (error === null) setImmediate(() => this.#writeNext());
-      else setTimeout(() => this.#writeNext(), RETRY_MS);
+      if (error !== null) return this.#retryAfter(error);
+      this.hasFailed = false;
+      this.#fullPipeRetryMs = FULL_PIPE_RETRY_MS;
+      setImmediate(() => this.#writeNext());
     });
+  }
+
+  /** A burst of lines fills the pipe of a healthy reader too, but only for a moment. */
+  #retryAfter({ code }: NodeJS.ErrnoException): void {
+    const delayMs = code === "EAGAIN" ? this.#fullPipeRetryMs : RETRY_MS;
+    this.#fullPipeRetryMs = Math.min(2 * delayMs, RETRY_MS);
+    this.hasFailed = delayMs === RETRY_MS;
+    setTimeout(() => this.#writeNext(), delayMs);
   }
 
   #switchFile(): void {

@@ -93,18 +93,17 @@ export class Permissions {
     this.#record(actor, [{ action: "sign in" }], result);
   }
 
-  /** Records a command that was already authorized and has a result. */
-  recordResult(actor: Actor, command: PlainCommand, result: KvResult): void {
-    if (this.#deps.audit === null) return;
+  /**
+   * Records a command that was already authorized and has a result. Returns null if there is
+   * nothing to wait for.
+   */
+  recordResult(actor: Actor, command: PlainCommand, result: KvResult): Promise<void> | null {
+    if (this.#deps.audit === null) return null;
     const code = result.ok ? "ok" : refusalError(result).code;
     // The store may have applied later commands by now.
     const { revision, isReplay = false } = result;
-    const actions = auditActionsOf(command, result).map((each) => ({
-      ...each,
-      revision,
-      isReplay,
-    }));
-    this.#record(actor, actions, code);
+    const outcome = { result: code, revision, isReplay } as const;
+    return this.#recordCommand(actor, auditActionsOf(command, result), outcome);
   }
 
   /** Records a write in the audit log when its outcome is known. */
@@ -121,10 +120,12 @@ export class Permissions {
     const release = this.#deps.audit?.reserve(actions);
     try {
       const result = await written;
-      this.recordResult(actor, plain, result);
+      await this.recordResult(actor, plain, result);
       return result;
     } catch (error) {
-      if (error instanceof ServiceError) this.#record(actor, actions, error.code);
+      if (!(error instanceof ServiceError)) throw error;
+      const { revision } = this.#deps.store;
+      await this.#recordCommand(actor, actions, { result: error.code, revision });
       throw error;
     } finally {
       release?.();
@@ -140,9 +141,20 @@ export class Permissions {
     throw refusal;
   }
 
+  #recordCommand(
+    { author, client }: Actor,
+    actions: readonly AuditAction[],
+    outcome: Pick<AuditRecord, "result" | "revision" | "isReplay">,
+  ): Promise<void> | null {
+    const { audit } = this.#deps;
+    if (audit === null || author === "node") return null;
+    const user = author?.user ?? null;
+    return audit.recordAll(actions.map((action) => ({ user, client, ...action, ...outcome })));
+  }
+
   #record(
     { author, client }: Actor,
-    actions: readonly (AuditAction & Partial<AuditRecord>)[],
+    actions: readonly AuditAction[],
     result: "ok" | ErrorCode,
   ): void {
     const { audit, store } = this.#deps;

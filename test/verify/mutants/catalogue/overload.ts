@@ -170,7 +170,7 @@ export const overload: readonly Mutation[] = [
     edits: [
       {
         file: "src/server/audit-log.ts",
-        from: "limit.waitMs(record.client, now) > 0",
+        from: "limit.waitMs(entry.client, now) > 0",
         to: "now < 0",
       },
     ],
