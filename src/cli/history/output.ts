@@ -10,6 +10,7 @@ import {
 } from "../../client/lock-renewals.ts";
 import { formatTime, oncePerSecond } from "../../lib/time.nodejs.ts";
 import { TIMES_MAX } from "./revision-times.ts";
+import { type Row, rowsOf } from "./rows.ts";
 import type { HistoryQuery, HistorySource } from "./sources.ts";
 import { displayKey } from "../display.ts";
 import { type Formatter, type Output, resultOf } from "../output.ts";
@@ -22,21 +23,11 @@ interface HistoryOptions extends HistoryQuery {
   readonly diff?: boolean;
 }
 
-/** A change, or a run of deletions from `change.key` to `lastKey`. */
-interface Row {
-  readonly change: Change;
-  readonly count: number;
-  readonly lastKey: string;
-}
-
 interface TimedRow {
   readonly row: Row;
   /** In Unix milliseconds; null if unknown. */
   readonly time: number | null;
 }
-
-/** In the table, more deletions than this in one revision are one row. */
-const LISTED_DELETES_MAX = 5;
 
 export async function printHistory(
   source: HistorySource,
@@ -88,12 +79,12 @@ function rowFormatter(
   { previous, diff }: Readonly<Record<"previous" | "diff", boolean>>,
 ): Formatter<TimedRow> {
   const single = changeFormatter({ output, previous, hidesValue: diff });
-  const joined = changeFormatter({ output, previous: false });
+  const joined = changeFormatter({ output, previous: false, hidesValue: true });
   const [localTime, utcTime] = [oncePerSecond(formatLocalTime), oncePerSecond(formatTime)];
   const width = formatLocalTime(Date.now()).length;
-  const textOf = ({ change, count, lastKey }: Row): string => {
+  const textOf = ({ change, count, last }: Row): string => {
     if (count === 1) return single.text(change);
-    const key = `${count} keys, from ${displayKey(change)} to ${lastKey}`;
+    const key = `${count} keys, from ${displayKey(change)} to ${displayKey(last)}`;
     return joined.text({ ...change, key, keyEncoding: "utf8" });
   };
   return {
@@ -116,36 +107,4 @@ function renewsLock(change: Change): boolean {
 
 function versionOf({ bytes, lease }: Entry): KeyVersion {
   return { value: bufferOf(bytes).toString("latin1"), lease };
-}
-
-/** Each group examines its changes on demand, so that `isShown` sees none after the last row. */
-async function* rowsOf(
-  changes: HistorySource["changes"],
-  isShown: (change: Change) => boolean,
-  joinsDeletes: boolean,
-): AsyncGenerator<Iterable<Row>, void> {
-  const single = (change: Change): Row => ({ change, count: 1, lastKey: change.key });
-  /** The first deletions of the current run. */
-  let run: Change[] = [];
-  let [count, lastKey] = [0, ""];
-  const rowsOfRun = ([change]: readonly Change[]): Row[] =>
-    change !== undefined && count > run.length ? [{ change, count, lastKey }] : run.map(single);
-  function* rowsOfGroup(group: readonly Change[]): Generator<Row, void> {
-    for (const change of group) {
-      if (!isShown(change)) continue;
-      const [first] = run;
-      if (
-        first !== undefined &&
-        (change.revision !== first.revision || change.type !== first.type)
-      ) {
-        yield* rowsOfRun(run);
-        [run, count] = [[], 0];
-      }
-      if (!joinsDeletes || change.type === "put") yield single(change);
-      else if (++count <= LISTED_DELETES_MAX) run.push(change);
-      lastKey = displayKey(change);
-    }
-  }
-  for await (const group of changes) yield rowsOfGroup(group);
-  yield rowsOfRun(run);
 }
