@@ -1,27 +1,15 @@
 /** Shows the steps of `undo`, `push` and `copy`, and asks whether to write them. */
 import { Buffer } from "node:buffer";
-import { QuorateError } from "../client/error.ts";
-import {
-  bytesWrittenBy,
-  type LockReason,
-  type Send,
-  type Step,
-  type StepResult,
-  type Target,
-} from "../client/undo.ts";
+import type { LockReason, Send, Step, Steps, Target } from "../client/undo.ts";
 import { quotaProblem } from "../client/undo-quotas.ts";
+import type { StepResult } from "../client/undo-writes.ts";
 import { oneLine } from "../lib/text.ts";
 import { CommandError, EXIT } from "./exit.ts";
-import { historyAt } from "./history/revision-times.ts";
 import { isConfirmed } from "./input.ts";
 import { displayValue } from "./display.ts";
 import { valueToJson } from "./entry-output.ts";
 import { Output, type Result } from "./output.ts";
-import type { Session } from "./session.ts";
 import { pluralize } from "./units.ts";
-import { acceptWithoutValues } from "./without-values.ts";
-
-export type Steps = AsyncIterable<Step> | Iterable<Step>;
 
 /** The number of keys for each action. `locks` is a part of `skip`. */
 export type Counts = Record<Step["action"] | "locks", number>;
@@ -39,11 +27,6 @@ export interface Plan {
 
 /** The number of keys that are shown before the question. */
 const PREVIEW_KEYS = 20;
-/** What each MiB of a transaction adds to the default timeout. It allows for about 1 Mbit/s. */
-const EXTRA_MS_PER_MIB = 10_000;
-/** Keeps the timeout valid for a value that is too large for any cluster. */
-const EXTRA_MS_MAX = 240_000;
-const MIB = 1024 * 1024;
 export const LOCK_REASONS: Readonly<Record<LockReason, string>> = {
   lock: "it belongs to a lock or an election",
   maybe_lock: "it may belong to a lock or an election; if it does not, use get, put or del for it",
@@ -56,23 +39,6 @@ const REASONS: Readonly<Record<Exclude<StepResult, "done">, string>> = {
   ...LOCK_REASONS,
   too_large: "its value is too large for this cluster",
 };
-
-/** Sends transactions as `txnKind`, and all other requests as reads. */
-export function senderOf(
-  { caller, mayExtendTimeout }: Pick<Session, "caller" | "mayExtendTimeout">,
-  txnKind: "read" | "write" = "write",
-): Send {
-  return (method, path, json) => {
-    const kind = path === "/v1/txn" ? txnKind : "read";
-    const timeoutMs = caller.timeoutMs + (mayExtendTimeout ? extraTimeMs(bytesWrittenBy(json)) : 0);
-    const call = { kind, method, path, ...(json && { json }) } as const;
-    return caller.call(call, { timeoutMs }).catch(acceptWithoutValues);
-  };
-}
-
-function extraTimeMs(bytes: number): number {
-  return Math.min(Math.floor((bytes / MIB) * EXTRA_MS_PER_MIB), EXTRA_MS_MAX);
-}
 
 /** Prints up to `limit` steps, and counts all. */
 export async function preview(
@@ -95,16 +61,16 @@ export async function preview(
 }
 
 /**
- * Shows the plan and asks `question`, or with `--yes` prints only the requested diffs. Rejects with
- * CommandError if the user declines, or if the plan's check fails.
+ * Shows the plan and asks for confirmation, or with `--yes` prints only the requested diffs. Rejects
+ * with CommandError if the user declines, or if the plan's check fails.
  */
 export async function approve(
   plan: Plan,
   output: Output,
-  { yes, question }: { readonly yes: boolean; readonly question: string },
+  { yes }: { readonly yes: boolean },
 ): Promise<void> {
   const writes = { ...plan, readSteps: () => writesIn(plan.readSteps()) };
-  if (!yes) await confirm(plan, question);
+  if (!yes) await confirm(plan);
   else if (plan.diffLabel !== null) await preview(writes, output);
   // Checked after the question too, as other clients may have used the space meanwhile.
   await plan.check();
@@ -116,13 +82,13 @@ async function* writesIn(steps: Steps): AsyncIterable<Step> {
 }
 
 /** Rejects with CommandError unless the user says yes, or there is nothing to write. */
-async function confirm(plan: Plan, question: string): Promise<void> {
+async function confirm(plan: Plan): Promise<void> {
   const screen = new Output(process.stderr, "table");
   const counts = await preview(plan, screen, PREVIEW_KEYS);
   if (writesOf(counts) === 0) return;
   screen.print(planText(plan, counts), {});
   await plan.check();
-  if (await isConfirmed(question, { input: process.stdin, output: process.stderr })) return;
+  if (await isConfirmed("Continue?", { input: process.stdin, output: process.stderr })) return;
   throw new CommandError("nothing was changed", EXIT.failed);
 }
 
@@ -134,14 +100,6 @@ export async function requireRoom(
 ): Promise<void> {
   const problem = await quotaProblem(send, targets, steps);
   if (problem !== null) throw new CommandError(`${problem}: nothing was changed`, EXIT.failed);
-}
-
-/** Whether an undo can return to a revision. Writes may have needed the space of the history. */
-export function canRevert({ caller }: Pick<Session, "caller">, revision: number): Promise<boolean> {
-  return historyAt(caller, { revision }).then(
-    () => true,
-    (error: unknown) => !(error instanceof QuorateError && error.code === "REVISION_COMPACTED"),
-  );
 }
 
 export function formatStep(

@@ -18,7 +18,7 @@ const NORMALIZED = [
   "TIMEOUT",
   "CONFIG",
 ].map((name) => PREFIX + name);
-/** `quorate lock` and `quorate watch` set these for the programs that they run. */
+/** `quorate lock`, `watch` and `pull` set these for the programs that they run. */
 const CHILD_PROCESS_VARIABLES =
   /^QUORATE_(LOCK_KEY|LOCK_TOKEN|RUN|RUN_IDS|EVENT|KEY|VALUE|REVISION)$/;
 /** Kubernetes sets these for a service named `quorate` or `quorate-…`. */

@@ -15,6 +15,7 @@ import type { Caller, CallOptions } from "./caller.ts";
 import { TXN_FIELDS } from "./known-fields.ts";
 import { lacksPrevious, type PutJson, valuesOmittedError } from "./omitted-values.ts";
 import { expiryFieldsOf, incrementFieldsOf, type LifeOptions } from "./single-keys.ts";
+import { txnKindOf } from "./txn-limits.ts";
 import {
   type Entry,
   type EntryJson,
@@ -97,10 +98,13 @@ interface Operations {
 
 export type Operation = OneOf<Operations>;
 
+/**
+ * Each list has at most 10,000 items. With more than 128 in a list, a transaction that can write is
+ * sent only once, without retries.
+ */
 export interface Txn {
   /** If all comparisons hold, `success` runs. Otherwise `failure` runs. */
   readonly compare?: readonly Compare[];
-  /** At most 128 operations; `failure` can have as many. */
   readonly success?: readonly Operation[];
   readonly failure?: readonly Operation[];
 }
@@ -165,7 +169,7 @@ export async function runTxn(caller: Caller, txn: Txn, options: CallOptions): Pr
     success: optionalList("success", txn.success, operationJson) ?? [],
     failure: optionalList("failure", txn.failure, operationJson) ?? [],
   };
-  const call = { kind: "write", method: "POST", path: "/v1/txn", json } as const;
+  const call = { kind: txnKindOf(json), method: "POST", path: "/v1/txn", json } as const;
   const response = await caller.call<TxnResultJson>(call, options);
   const { succeeded, revision, results } = response;
   const operations = succeeded ? json.success : json.failure;

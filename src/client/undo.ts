@@ -1,7 +1,7 @@
 /**
- * Makes a prefix as it was: compares two ordered streams of keys, and writes the differences in
- * conditional transactions. The command line and the console share this file. Keys and values are
- * byte strings, with one character per byte.
+ * Plans an undo: compares ordered streams of keys, and yields the steps that undo-writes.ts writes.
+ * The command line and the console share the files of the undo. Keys and values are byte strings,
+ * with one character per byte.
  *
  * An undo runs in the client, so the server needs neither a permission for it nor a log entry of
  * unbounded size, and the earlier state can come from a backup. It skips the keys of locks, because
@@ -9,8 +9,16 @@
  */
 import { bytesOf } from "./byte-string.ts";
 
-/** Sends a request, and resolves to its JSON. Errors have `code` and `status`. */
+/** Sends a request, and resolves to its JSON. Rejects with a `Failure`. */
 export type Send = (method: "GET" | "POST", path: string, body?: object) => Promise<unknown>;
+
+/** The fields that the errors of the client and of the console have in common. */
+export interface Failure {
+  readonly code?: string;
+  readonly status?: number;
+  readonly outcome?: string;
+  readonly retryable?: boolean;
+}
 
 /** One key, or all keys with a prefix. */
 export type Target = { readonly key: string } | { readonly prefix: string };
@@ -38,9 +46,10 @@ export type LockReason = "lock" | "maybe_lock";
 
 /**
  * Why a key is left as it is. `lease_ended` means that it would have expired. `leased` means that
- * it has a granted lease, which only a copy skips.
+ * it has a granted lease, which only a copy skips. `changed` means that the step would overwrite a
+ * later write.
  */
-export type SkipReason = LockReason | "lease_ended" | "leased";
+export type SkipReason = LockReason | "lease_ended" | "leased" | "changed";
 
 /** What to do to one key. */
 export interface Step {
@@ -59,17 +68,31 @@ export interface Step {
   readonly addedTtls: number;
   /** The value that the step replaces. It is present only on request. */
   readonly currentValue?: string;
+  /** For a moved key: the delete of its source, which must be in the same transaction. */
+  readonly removal?: Step;
 }
 
-/**
- * `changed` means that another client has changed the key since it was compared. `lease_denied`
- * means that its lease has other keys, which the user may not write.
- */
-export type StepResult = "done" | "changed" | "too_large" | "lease_denied" | SkipReason;
+export type Steps = AsyncIterable<Step> | Iterable<Step>;
 
-export interface Outcome {
-  readonly step: Step;
-  readonly result: StepResult;
+/** The keys of a target at one revision, in order. */
+export type KeyStates = AsyncIterator<KeyState, void>;
+
+/** The keys of a target just before a change, just after it, and now. */
+export interface ChangeStates {
+  /** The revision of the change. */
+  readonly revision: number;
+  readonly before: KeyStates;
+  readonly after: KeyStates;
+  readonly current: KeyStates;
+}
+
+interface StepOptions {
+  readonly withCurrentValues?: boolean;
+}
+
+interface ChangeOptions extends StepOptions {
+  /** Called for each key of the change, even if it needs no step. */
+  readonly onKey?: () => void;
 }
 
 interface ItemJson {
@@ -84,12 +107,6 @@ interface ItemJson {
 }
 
 const PAGE_KEYS = 1_000;
-/** The limits of `POST /v1/txn`. */
-const TXN_KEYS_MAX = 128;
-const TXN_JSON_BYTES_MAX = 8 * 1024 * 1024;
-/** The size of one of several transactions. Other writes can pass between them. */
-const BATCH_BYTES_MAX = 1024 * 1024;
-const TOO_LARGE = 413;
 /** The server takes the ids of the leases of TTLs from this one on. */
 const TTL_LEASE_ID_MIN = 2 ** 52;
 /** The shortest TTL that the API accepts. */
@@ -123,11 +140,7 @@ export async function* keysAt(
   { revision, ...target }: Target & { readonly revision: number },
 ): AsyncGenerator<KeyState, void, void> {
   if ("key" in target) {
-    const body = { keys: [{ key: btoa(target.key), encoding: "base64" }] };
-    const found = await send("POST", `/v1/batch/get?revision=${revision}`, body);
-    for (const item of (found as { items: (ItemJson | null)[] }).items) {
-      if (item !== null) yield stateOf(item);
-    }
+    for await (const state of statesAt(send, [target.key], revision)) if (state) yield state;
     return;
   }
   const range = `key_encoding=base64&prefix=${encodeURIComponent(btoa(target.prefix))}`;
@@ -139,122 +152,103 @@ export async function* keysAt(
   }
 }
 
-/**
- * Yields the steps that turn the `current` keys into the `earlier` ones, in key order. With
- * `rewritesEqual`, a key that is the same in both gets a step too.
- */
-export async function* stepsBetween(
-  earlier: AsyncIterator<KeyState, void>,
-  current: AsyncIterator<KeyState, void>,
-  {
-    withCurrentValues = false,
-    rewritesEqual = false,
-  }: { readonly withCurrentValues?: boolean; readonly rewritesEqual?: boolean } = {},
-): AsyncGenerator<Step, void, void> {
-  const next = async (keys: typeof earlier) => (await keys.next()).value ?? null;
-  let [old, now] = [await next(earlier), await next(current)];
-  while (old !== null || now !== null) {
-    const isOld = old !== null && (now === null || old.key <= now.key);
-    const isNow = now !== null && (old === null || now.key <= old.key);
-    const step = stepOf(isOld ? old : null, isNow ? now : null, rewritesEqual);
-    const currentValue = withCurrentValues && isNow ? now?.value : undefined;
-    if (step !== null) yield currentValue === undefined ? step : { ...step, currentValue };
-    if (isOld) old = await next(earlier);
-    if (isNow) now = await next(current);
-  }
-}
-
-/**
- * Writes the steps, and yields the outcome of each. With `isAtomic`, steps that fit one transaction
- * are not divided. Steps that free space come first, so `readSteps` may be called several times. If
- * it fails or is stopped, a new comparison yields the steps that remain.
- */
-export async function* applySteps(
+/** Yields the state of each of the keys at a revision, or null for a key that did not exist. */
+export async function* statesAt(
   send: Send,
-  readSteps: () => AsyncIterable<Step> | Iterable<Step>,
-  { isAtomic = true }: { readonly isAtomic?: boolean } = {},
-): AsyncGenerator<Outcome, void, void> {
-  const ranks = new Set([0]);
-  async function* stepsByRank(): AsyncGenerator<Step, void> {
-    for (const wanted of [0, 1, 2, 3]) {
-      if (!ranks.has(wanted)) continue;
-      for await (const step of readSteps()) {
-        const rank = rankOf(step);
-        ranks.add(rank);
-        if (rank === wanted) yield step;
+  keys: readonly string[],
+  revision: number,
+): AsyncGenerator<KeyState | null, void, void> {
+  for (let [from, count] = [0, PAGE_KEYS]; from < keys.length; ) {
+    const page = keys.slice(from, from + count);
+    const body = { keys: page.map((key) => ({ key: btoa(key), encoding: "base64" })) };
+    try {
+      const found = await send("POST", `/v1/batch/get?revision=${revision}`, body);
+      for (const item of (found as { items: (ItemJson | null)[] }).items) {
+        yield item && stateOf(item);
       }
+      from += page.length;
+    } catch (error) {
+      // The values may be too large for one response.
+      if (page.length === 1 || (error as Failure).code !== "VALUE_TOO_LARGE") throw error;
+      count = Math.ceil(page.length / 2);
     }
   }
-  // A batch spans ranks, so that a small undo is one transaction.
-  yield* applyInOrder(send, stepsByRank(), { isAtomic });
 }
 
-/** A TTL counts only for the cluster's quota, so a step can free one quota and use another. */
-function rankOf({ bytes, currentBytes, addedTtls }: Step): number {
-  if (bytes <= currentBytes) return addedTtls <= 0 ? 0 : 2;
-  return addedTtls < 0 ? 1 : 3;
-}
-
-async function* applyInOrder(
-  send: Send,
-  steps: AsyncIterable<Step>,
-  { isAtomic }: { readonly isAtomic: boolean },
-): AsyncGenerator<Outcome, void> {
-  let waiting: Step[] = [];
-  let bytes = 0;
-  let isDivided = !isAtomic;
-  for await (const step of steps) {
-    if (step.reason !== undefined) {
-      yield { step, result: step.reason };
-      continue;
-    }
-    waiting.push(step);
-    bytes += step.bytes;
-    if (mayFitOneTransaction(waiting.length, bytes)) continue;
-    isDivided = true;
-    const full = batchesOf(waiting);
-    waiting = full.pop() ?? [];
-    bytes = bytesToWrite(waiting);
-    for (const batch of full) yield* applyBatch(send, batch);
+/** Yields the steps that turn the `current` keys into the `earlier` ones, in key order. */
+export async function* stepsBetween(
+  earlier: KeyStates,
+  current: KeyStates,
+  { withCurrentValues = false }: StepOptions = {},
+): AsyncGenerator<Step, void, void> {
+  for await (const [old = null, now = null] of joined([earlier, current])) {
+    const step = stepOf(old, now, false);
+    if (step !== null) yield withCurrentValues ? withCurrentValue(step, now) : step;
   }
-  const rest = !isDivided && fitsOneTransaction(waiting) ? [waiting] : batchesOf(waiting);
-  for (const batch of rest) yield* applyBatch(send, batch);
 }
 
-/** A node accepts a single value even if its base64 exceeds the limit of a body. */
-export function fitsOneTransaction(steps: readonly Step[]): boolean {
-  if (steps.length <= 1) return true;
-  if (!mayFitOneTransaction(steps.length, bytesToWrite(steps))) return false;
-  return JSON.stringify(transactionOf(steps)).length <= TXN_JSON_BYTES_MAX;
+/**
+ * Yields the steps that take back one change, in key order. They cover only the keys that the
+ * change wrote or deleted. A key that differs from what the change left is skipped, unless it is in
+ * its earlier state again.
+ */
+export async function* stepsOfChange(
+  { revision, before, after, current }: ChangeStates,
+  { withCurrentValues = false, onKey = () => {} }: ChangeOptions = {},
+): AsyncGenerator<Step, void, void> {
+  for await (const [old = null, left = null, now = null] of joined([before, after, current])) {
+    const isTouched = left === null ? old !== null : left.modRevision === revision;
+    if (!isTouched) continue;
+    onKey();
+    const step = stepOf(old, now, false);
+    if (step === null) continue;
+    if (step.action !== "skip" && !isSameState(left, now)) yield skipOf(step, "changed");
+    else yield withCurrentValues ? withCurrentValue(step, now) : step;
+  }
 }
 
-/** The part of `fitsOneTransaction` that encodes nothing. */
-function mayFitOneTransaction(keys: number, bytes: number): boolean {
-  return keys <= TXN_KEYS_MAX && bytes <= TXN_JSON_BYTES_MAX;
-}
-
-export function bytesToWrite(steps: readonly Step[]): number {
-  return steps.reduce((sum, { bytes }) => sum + bytes, 0);
-}
-
-/** Divides steps into small transactions, and keeps their order. */
-export function batchesOf(steps: readonly Step[], keysMax = TXN_KEYS_MAX): Step[][] {
-  const batches: Step[][] = [];
-  let bytes = 0;
-  for (const step of steps) {
-    const batch = batches.at(-1);
-    bytes += step.bytes;
-    if (batch !== undefined && batch.length < keysMax && bytes <= BATCH_BYTES_MAX) {
-      batch.push(step);
-    } else {
-      batches.push([step]);
-      bytes = step.bytes;
+/** Yields the states that each key has in several ordered streams. Null stands for a missing key. */
+export async function* joined(
+  streams: readonly KeyStates[],
+): AsyncGenerator<readonly (KeyState | null)[], void, void> {
+  const heads: (KeyState | null)[] = [];
+  for (const stream of streams) heads.push((await stream.next()).value ?? null);
+  for (;;) {
+    const [key] = heads.flatMap((head) => head?.key ?? []).sort();
+    if (key === undefined) return;
+    const states = heads.map((head) => (head?.key === key ? head : null));
+    yield states;
+    for (const [at, stream] of streams.entries()) {
+      if (states[at] !== null) heads[at] = (await stream.next()).value ?? null;
     }
   }
-  return batches;
 }
 
-function stepOf(old: KeyState | null, now: KeyState | null, rewritesEqual: boolean): Step | null {
+export function withCurrentValue(step: Step, now: KeyState | null): Step {
+  return now === null ? step : { ...step, currentValue: now.value };
+}
+
+/** Leaves the key of a step as it is. */
+export function skipOf({ key, modRevision, currentBytes }: Step, reason: SkipReason): Step {
+  const unwritten = { value: "", lease: null, bytes: 0, addedTtls: 0 };
+  return { key, action: "skip", reason, modRevision, currentBytes, ...unwritten };
+}
+
+function isSameState(one: KeyState | null, other: KeyState | null): boolean {
+  if (one === null || other === null) return one === other;
+  if (one.value !== other.value) return false;
+  return one.modRevision === other.modRevision || isSameLease(one.lease, other.lease);
+}
+
+/**
+ * Returns the step that turns `now` into `old`. If they are the same, it returns null, except with
+ * `rewritesEqual`.
+ */
+export function stepOf(
+  old: KeyState | null,
+  now: KeyState | null,
+  rewritesEqual: boolean,
+): Step | null {
   const key = (old ?? now)?.key ?? "";
   const hasLease = old !== null && now !== null && isSameLease(old.lease, now.lease);
   const isExpired = !hasLease && old?.lease?.hasEnded === true && ttlLeftMs(old.lease) === null;
@@ -274,9 +268,9 @@ function stepOf(old: KeyState | null, now: KeyState | null, rewritesEqual: boole
 }
 
 export function deletionOf(state: KeyState): Step {
-  const { key, modRevision, value: currentValue } = state;
+  const { key, modRevision } = state;
   const sizes = { bytes: 0, currentBytes: sizeOf(state), addedTtls: hasTtl(state) ? -1 : 0 };
-  return { key, action: "delete", modRevision, value: "", lease: null, currentValue, ...sizes };
+  return { key, action: "delete", modRevision, value: "", lease: null, ...sizes };
 }
 
 function sizeOf(state: KeyState | null): number {
@@ -288,7 +282,7 @@ function hasTtl(state: KeyState | null): boolean {
 }
 
 /** Null if there is no TTL, or if it has run out. */
-function ttlLeftMs({ expiresAt }: KeyLease): number | null {
+export function ttlLeftMs({ expiresAt }: KeyLease): number | null {
   const left = expiresAt === null ? 0 : Math.floor(expiresAt - performance.now());
   return left > 0 ? Math.max(left, TTL_MIN_MS) : null;
 }
@@ -333,100 +327,6 @@ export function isLockKey(key: string, lease: KeyLease["id"] | bigint): boolean 
 /** Whether `isLockKey` is true for some lease. */
 export function mayBeLockKey(key: string): boolean {
   return /\/[1-9a-f][0-9a-f]{0,15}$/.test(key) || LOCK_KEY.test(key);
-}
-
-/** Halves a refused batch until the keys that caused the refusal are alone. */
-async function* applyBatch(send: Send, batch: readonly Step[]): AsyncGenerator<Outcome, void> {
-  if (batch.length === 0) return;
-  const result = await write(send, batch);
-  if (result === "done" || (result !== null && batch.length === 1)) {
-    for (const step of batch) yield { step, result };
-    return;
-  }
-  const half = Math.ceil(batch.length / 2);
-  yield* applyBatch(send, batch.slice(0, half));
-  yield* applyBatch(send, batch.slice(half));
-}
-
-/** Resolves to null if there is no space for several steps at once. */
-async function write(send: Send, batch: readonly Step[]): Promise<StepResult | null> {
-  const txn = transactionOf(batch);
-  if (txn.success.includes(null)) return "lease_ended";
-  try {
-    const { succeeded } = (await send("POST", "/v1/txn", txn)) as { succeeded: boolean };
-    return succeeded ? "done" : "changed";
-  } catch (error) {
-    const { code, status } = error as { code?: unknown; status?: unknown };
-    if (code === "LEASE_NOT_FOUND") return "lease_ended";
-    if (code === "PERMISSION_DENIED" && batch.some(({ lease }) => lease !== null)) {
-      // The denial of a key, unlike that of a lease, stops the undo.
-      await checkWritable(send, batch);
-      return "lease_denied";
-    }
-    if (code === "NO_SPACE" && batch.length > 1) return null;
-    if (status === TOO_LARGE) return "too_large";
-    throw error;
-  }
-}
-
-/**
- * Rejects if the server refuses the keys or values of the steps, and writes nothing. It checks the
- * permissions and sizes of a transaction even if its comparison fails, as this one always does.
- */
-export async function checkWritable(send: Send, batch: readonly Step[]): Promise<void> {
-  const steps = batch.map((step) => ({
-    ...step,
-    lease: null,
-    modRevision: Number.MAX_SAFE_INTEGER,
-  }));
-  await send("POST", "/v1/txn", transactionOf(steps));
-}
-
-/** Writes the steps unless one of their keys has changed. An expired step's operation is null. */
-export function transactionOf(steps: readonly Step[]): {
-  readonly compare: readonly object[];
-  readonly success: readonly (object | null)[];
-} {
-  return { compare: steps.map(compareOf), success: steps.map(operationOf) };
-}
-
-/** The part of a request's body that `transactionOf` fills with keys and values, in base64. */
-interface PutsJson {
-  readonly success?: readonly { readonly put?: { readonly key: string; readonly value: string } }[];
-}
-
-/** The size of the keys and values that a body of `Send` writes. It is 0 for a read. */
-export function bytesWrittenBy({ success = [] }: PutsJson = {}): number {
-  const sizes = success.map(({ put }) =>
-    put === undefined ? 0 : decodedLength(put.key) + decodedLength(put.value),
-  );
-  return sizes.reduce((sum, bytes) => sum + bytes, 0);
-}
-
-/** Whether a body of `Send` is a transaction that `batchesOf` would have divided. */
-export function exceedsBatch(body: PutsJson = {}): boolean {
-  return (body.success?.length ?? 0) > 1 && bytesWrittenBy(body) > BATCH_BYTES_MAX;
-}
-
-function decodedLength(base64: string): number {
-  const padding = Number(base64.endsWith("=")) + Number(base64.endsWith("=="));
-  return (base64.length / 4) * 3 - padding;
-}
-
-function compareOf({ key, modRevision }: Step) {
-  return { key: btoa(key), key_encoding: "base64", mod_revision: modRevision };
-}
-
-/** Returns null if the TTL has run out since the comparison. */
-function operationOf({ key, action, value, lease }: Step) {
-  const named = { key: btoa(key), key_encoding: "base64" };
-  if (action === "delete") return { delete: named };
-  const put = { ...named, value: btoa(value), encoding: "base64" };
-  if (lease === null) return { put };
-  if (lease === "keep") return { put: { ...put, ttl: "keep" } };
-  if (!lease.hasEnded && lease.id !== null) return { put: { ...put, lease: lease.id } };
-  const leftMs = ttlLeftMs(lease);
-  return leftMs === null ? null : { put: { ...put, ttl: leftMs / 1_000 } };
 }
 
 function stateOf(item: ItemJson): KeyState {

@@ -52,6 +52,7 @@ export const SHARED_FILES: ReadonlyMap<string, string> = new Map([
   ["lock-renewals.js", "../client/lock-renewals.ts"],
   ["undo.js", "../client/undo.ts"],
   ["undo-quotas.js", "../client/undo-quotas.ts"],
+  ["undo-writes.js", "../client/undo-writes.ts"],
   ["value-diff.js", "values/value-diff.ts"],
   ["yaml-problem.js", "values/yaml-problem.ts"],
 ]);

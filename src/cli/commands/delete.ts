@@ -44,7 +44,7 @@ export function addDeleteCommand(program: Command): void {
     }
     await withSession(flags, "write", async (session) => {
       prepareQuickExit();
-      if (key !== undefined) return deleteKey(session, key, flags);
+      if (key !== undefined) return deleteKey(session, key, command);
       const { prefix } = flags;
       if (prefix === undefined && flags.yes !== true) await confirm(session);
       return deleteMany(session, prefix, command);
@@ -55,12 +55,15 @@ export function addDeleteCommand(program: Command): void {
 async function deleteKey(
   { client, output }: Session,
   key: string,
-  flags: DeleteFlags,
+  command: Command,
 ): Promise<void> {
-  const { deleted: count, revision } = await client.delete(key, conditionsIn(flags));
+  const conditions = conditionsIn(command.opts<DeleteFlags>());
+  const { deleted: count, revision } = await client.delete(key, conditions);
   const deleted = count > 0;
   const message = deleted ? `${key} is deleted: revision ${revision}` : `there was no key ${key}`;
-  output.print(message, { key, deleted, revision }, [count]);
+  const selection = { prefixes: [], keys: [key] };
+  const undo = deleted ? undoCommand(command, selection, { change: revision }) : undefined;
+  output.print(withUndo(message, undo), { key, deleted, revision, undo }, [count]);
 }
 
 /** Without a prefix, deletes all keys. */
@@ -72,10 +75,13 @@ async function deleteMany(
   const deletion = prefix === undefined ? client.deleteAll() : client.deletePrefix(prefix);
   const { deleted, revision } = await deletion;
   const selection = { prefixes: [prefix ?? ""], keys: [] };
-  const undo = deleted === 0 ? undefined : undoCommand(command, selection, revision - 1);
+  const undo = deleted === 0 ? undefined : undoCommand(command, selection, { change: revision });
   const text = `${pluralize(deleted, "key")} deleted: revision ${revision}`;
-  const advice = undo === undefined ? "" : `\nTo undo it: ${undo}`;
-  output.print(text + advice, { prefix, deleted, revision, undo }, [deleted]);
+  output.print(withUndo(text, undo), { prefix, deleted, revision, undo }, [deleted]);
+}
+
+function withUndo(text: string, undo: string | undefined): string {
+  return undo === undefined ? text : `${text}\nTo undo it: ${undo}`;
 }
 
 /** Rejects with CommandError unless the user says yes. */

@@ -1,6 +1,7 @@
 /** `quorate txn`: runs an atomic transaction that is given as JSON. */
 import type { Command } from "commander";
 import { QuorateError } from "../../client/error.ts";
+import { txnKindOf } from "../../client/txn-limits.ts";
 import { InputError } from "../../lib/input-error.ts";
 import { jsonOrNull } from "../../lib/json.nodejs.ts";
 import { readFileBytes } from "../../lib/read-input.nodejs.ts";
@@ -23,7 +24,7 @@ const NOTES = `
 The transaction is JSON, as for POST /v1/txn. If every comparison holds, the "success" operations
 run atomically, otherwise the "failure" operations. A comparison uses one of version, mod_revision,
 create_revision, lease, value and exists; an operation is one of put, get, delete, delete_prefix and
-increment.
+increment. Each list has at most 10,000 items. With more than 128, the command does not retry.
 
 Examples:
   echo '{"compare": [{"key": "color", "value": "blue"}],
@@ -72,10 +73,12 @@ async function txn(
   { file = "-" }: TxnFlags,
 ): Promise<number> {
   const text = new TextDecoder().decode(body);
-  const repeated = jsonOrNull(text) === null ? null : repeatedFieldIn(text);
+  const json = jsonOrNull(text);
+  const repeated = json === null ? null : repeatedFieldIn(text);
   if (repeated !== null) throw invalidTransaction(file, repeated);
   const headers = { "content-type": "application/json" };
-  const call = { kind: "write", method: "POST", path: "/v1/txn", headers, body } as const;
+  const kind = txnKindOf(json ?? {});
+  const call = { kind, method: "POST", path: "/v1/txn", headers, body } as const;
   try {
     const result = await caller.call<{ readonly succeeded: boolean }>(call);
     output.print(JSON.stringify(result, null, 2), result, [result.succeeded]);

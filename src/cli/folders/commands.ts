@@ -1,6 +1,6 @@
 /** `quorate push`, `pull` and `copy`: between a folder's files and prefixes of keys. */
 import { Argument, type Command, InvalidArgumentError, Option } from "commander";
-import { integerParser, readName } from "../argument-parsers.ts";
+import { integerParser, onlyOnce, readName } from "../argument-parsers.ts";
 import { atOption } from "../at-option.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { diffOption } from "../global-options.ts";
@@ -13,7 +13,7 @@ import {
   withCommonOptions,
   withSession,
 } from "../session.ts";
-import { undoCommand } from "../undo/command-line.ts";
+import { undoCommand, type UndoPoint } from "../undo/command-line.ts";
 import type { CopyFlags } from "./copy.ts";
 import type { PullFlags } from "./pull.ts";
 import type { PushFlags } from "./push.ts";
@@ -33,8 +33,8 @@ Exit codes: 0 success; 1 a key changed meanwhile, nothing changed, or --exit-cod
 
 const PUSH_NOTES = `
 Each file becomes a key: the prefix, and then its path. Only differences are written, in one
-transaction of up to 128 changes and nearly 6 MiB. A file that a .gitignore inside the folder names
-stops the push, unless --exclude leaves it out or --include-ignored is set.
+transaction of up to 10,000 changes and 8 MiB, in base64. A file that a .gitignore inside the folder
+names stops the push, unless --exclude leaves it out or --include-ignored is set.
 ${EXCLUSIONS}
 
 Examples:
@@ -45,13 +45,15 @@ ${WRITE_EXIT_CODES}`;
 
 const COPY_NOTES = `
 The values and remaining TTLs of one revision are copied. Only differences are written, in one
-transaction of up to 128 changes and nearly 6 MiB. A moved key counts as two changes. Locks and keys
-with a granted lease are skipped in both prefixes. --exclude takes the globs of push.
-With --output raw, a write prints only the revision to pass to quorate undo --to.
+transaction of up to 10,000 changes and 8 MiB, in base64. A moved key counts as two changes. Locks
+and keys with a granted lease are skipped in both prefixes. --exclude takes the globs of push.
+A preview names the revision of the source. Pass it to --revision to copy what you have reviewed.
+With --output raw, a write prints only the revision before it. An undo --to that revision also
+reverts later writes.
 
 Examples:
   quorate copy staging/ prod/ --delete --dry-run --diff --exit-code
-  quorate copy staging/ prod/ --delete --yes
+  quorate copy staging/ prod/ --delete --revision 42 --yes
   quorate copy old/ new/ --move
 
 ${WRITE_EXIT_CODES}`;
@@ -59,6 +61,7 @@ ${WRITE_EXIT_CODES}`;
 const PULL_NOTES = `
 Each key becomes a file, and each changed file is replaced by a rename. The program runs when the
 folder holds one whole revision that it has not yet accepted. If it fails, the next pull repeats it.
+The variable QUORATE_REVISION has that revision.
 If the folder has no file in common with the prefix, --delete asks before it deletes a file.
 ${EXCLUSIONS}
 
@@ -88,8 +91,8 @@ function addPushCommand(program: Command): void {
     .addHelpText("after", PUSH_NOTES)
     .action(async (folder: string, prefix: string, flags: CommonOptions & PushFlags) => {
       const kind = checkedKindOf(flags);
-      const commandFor = (revision: number): string =>
-        undoCommand(command, { prefixes: [prefix], keys: [] }, revision);
+      const commandFor = (point: UndoPoint): string =>
+        undoCommand(command, { prefixes: [prefix], keys: [] }, point);
       // Imported here, as the other commands start faster without it.
       const { push } = await import("./push.ts");
       const options = { ...flags, mayExtendTimeout: hasDefaultTimeout(command) };
@@ -106,7 +109,12 @@ function addCopyCommand(program: Command): void {
     .addArgument(prefixArgument("<source>", "the prefix to read, such as staging/"))
     .addArgument(prefixArgument("<target>", "the prefix to write, such as prod/"))
     .option("--move", "also delete the source keys that are copied")
-    .option("--delete", "also delete the target keys that have no source key");
+    .option("--delete", "also delete the target keys that have no source key")
+    .option(
+      "--revision <n>",
+      "copy the source as it was at this revision",
+      onlyOnce(integerParser(1)),
+    );
   withWriteOptions(command)
     .addHelpText("after", COPY_NOTES)
     .action(async (source: string, prefix: string, flags: CommonOptions & CopyFlags) => {
@@ -115,8 +123,8 @@ function addCopyCommand(program: Command): void {
       }
       const kind = checkedKindOf(flags);
       const prefixes = flags.move ? [source, prefix] : [prefix];
-      const commandFor = (revision: number): string =>
-        undoCommand(command, { prefixes, keys: [] }, revision);
+      const commandFor = (point: UndoPoint): string =>
+        undoCommand(command, { prefixes, keys: [] }, point);
       const { copy } = await import("./copy.ts");
       const options = { ...flags, mayExtendTimeout: hasDefaultTimeout(command) };
       await withSession(options, kind, (session) =>
@@ -133,7 +141,7 @@ function withWriteOptions(command: Command): Command {
     .addOption(diffOption("show each change of the preview as a unified diff"))
     .option("--exit-code", "with --dry-run, exit with 1 if there are differences")
     .option("--yes", "skip the confirmation")
-    .option("--no-atomic", "use several transactions if the changes do not fit one");
+    .option("--no-atomic", "write any number of changes, in batches of 128");
   return withCommonOptions(command);
 }
 

@@ -1,13 +1,16 @@
-/** `quorate copy`: compares the keys of two prefixes at one revision. */
+/** `quorate copy`: compares the keys of two prefixes, key by key. */
 import {
   deletionOf,
+  joined,
   keysAt,
   type KeyState,
   lockReasonIn,
   type Send,
+  skipOf,
   type SkipReason,
   type Step,
-  stepsBetween,
+  stepOf,
+  withCurrentValue,
 } from "../../client/undo.ts";
 import { KEY_BYTES_MAX } from "../../core/kv/mvcc/key.ts";
 import { textToByteString } from "../../lib/buffer.nodejs.ts";
@@ -17,15 +20,16 @@ import { historyAt } from "../history/revision-times.ts";
 import { Output } from "../output.ts";
 import { Progress } from "../progress.ts";
 import type { Session } from "../session.ts";
-import { formatKey, senderOf } from "../step-preview.ts";
+import { formatKey } from "../step-preview.ts";
+import { senderOf } from "../step-writing.ts";
 import { pluralize } from "../units.ts";
 import { exclusionsOf } from "./exclusions.ts";
-import { ENTRIES_MAX, type SourceOptions, TOTAL_BYTES_MAX } from "./push-source.ts";
-import { transactionsOf } from "./transactions.ts";
+import type { SourceOptions } from "./push-source.ts";
 import { type Comparison, type Destination, type WriteFlags, writePrefix } from "./write-prefix.ts";
 
 export interface CopyFlags extends WriteFlags {
   readonly move?: boolean;
+  readonly revision?: number;
 }
 
 export interface CopyArguments extends Destination {
@@ -36,11 +40,20 @@ interface Copy extends SourceOptions {
   readonly send: Send;
   readonly given: CopyArguments;
   readonly flags: CopyFlags;
+  /** The prefix of the source, as a byte string. */
+  readonly sourcePrefix: string;
+  /** The current revision, at which the target is read. */
   readonly revision: number;
+  readonly sourceRevision: number;
+  /** The locks in the target that are in the way of an ordinary key. The comparison adds them. */
+  readonly blockingLocks: Set<string>;
 }
 
-/** The keys of one prefix, by their names after the prefix, in order. */
-type Keys = ReadonlyMap<string, KeyState>;
+/** The keys of both prefixes that have the same name after the prefix. */
+interface Pair {
+  readonly source: KeyState | null;
+  readonly target: KeyState | null;
+}
 
 /** Returns the exit code. Rejects with CommandError, Interrupted or QuorateError. */
 export async function copy(
@@ -48,16 +61,27 @@ export async function copy(
   given: CopyArguments,
   flags: CopyFlags,
 ): Promise<number> {
+  const { revision } = await historyAt(session.caller);
   const job: Copy = {
     given,
     flags,
+    revision,
+    sourceRevision: flags.revision ?? revision,
     send: senderOf(session),
     prefix: textToByteString(given.prefix),
+    sourcePrefix: textToByteString(given.source),
     isExcluded: await exclusionsOf(flags.exclude, session.warn),
     progress: new Progress(new Output(process.stderr)),
-    revision: (await historyAt(session.caller)).revision,
+    blockingLocks: new Set(),
   };
-  const comparison = await compare(job).finally(() => job.progress.end());
+  const comparison: Comparison = {
+    revision,
+    sourceRevision: job.sourceRevision,
+    steps: () => stepsOf(job),
+    isMissed: ({ key, reason }) =>
+      reason === "leased" || reason === "maybe_lock" || job.blockingLocks.has(key),
+    refusalToDivide: mustMoveAll(job) ? incompleteMoveError() : undefined,
+  };
   return writePrefix(comparison, {
     ...job,
     session,
@@ -68,84 +92,95 @@ export async function copy(
   });
 }
 
-async function compare(job: Copy): Promise<Comparison> {
-  const { given, flags, prefix, revision } = job;
-  const sources = await readKeys(job, given.source, () => true);
-  const ordinary = [...sources.values()].filter((state) => skipReasonOf(state) === null).length;
+async function* stepsOf(job: Copy): AsyncGenerator<Step, void> {
+  const { given, flags, progress } = job;
+  let [sources, ordinary] = [0, 0];
+  for await (const pair of pairsOf(job)) {
+    if (pair.source !== null) progress.show(`reading ${pluralize(++sources, "key")}`);
+    if (isOrdinary(pair.source)) ordinary++;
+    yield* stepsOfPair(job, pair);
+  }
   // A source that has only skipped keys must not empty the target.
-  if (sources.size === 0 || (flags.delete && ordinary === 0)) {
-    const keys = sources.size === 0 ? "no keys to copy" : "only locks and keys with a lease";
+  if (sources === 0 || (flags.delete && ordinary === 0)) {
+    const keys = sources === 0 ? "no keys to copy" : "only locks and keys with a lease";
     throw new CommandError(`${given.source} has ${keys}: nothing was changed`, EXIT.failed);
   }
-  const targets = await readKeys(job, given.prefix, (name) => flags.delete || sources.has(name));
-  const isSpared = (name: string): boolean =>
-    skipReasonOf(sources.get(name)) !== null || skipReasonOf(targets.get(name)) !== null;
-  const differences = stepsBetween(
-    comparedKeys(sources, isSpared, (state, name) => copyOf(state, prefix + name)),
-    comparedKeys(targets, isSpared, (state) => state),
-    // A move writes even an equal key, so that the source is deleted only if the copy exists.
-    { withCurrentValues: flags.diff === true, rewritesEqual: flags.move === true },
-  );
-  const writes: Step[] = [];
-  for await (const step of differences) writes.push(step);
-  const removals = new Map<Step, Step>();
-  for (const step of flags.move ? writes : []) {
-    const source = sources.get(step.key.slice(prefix.length));
-    if (source !== undefined && step.action !== "skip") removals.set(step, deletionOf(source));
-  }
-  const transactions = transactionsOf(writes, removals);
-  // A second run for the remaining keys would delete the moved ones, whose source is gone.
-  if (flags.move && flags.delete) {
-    for (const [name, source] of sources) {
-      if (skipReasonOf(source) !== null || !isSpared(name)) continue;
-      throw refusal(prefix + name, "has a lease, so --move with --delete cannot move all keys");
-    }
-    if (transactions.length > 1 || removals.size < ordinary) {
-      const problem = "--move with --delete must move all keys in one transaction, and cannot";
-      throw new CommandError(`${problem}: copy with --delete, then move without it`, EXIT.failed);
-    }
-  }
-  const steps = [...writes, ...removals.values(), ...skipsOf(sources), ...skipsOf(targets)];
-  const isPartial = steps.some(({ key, reason }) => {
-    if (reason !== "lock") return reason === "leased" || reason === "maybe_lock";
-    // A lock matters only if it is in the way of an ordinary key.
-    const source = key.startsWith(prefix) ? sources.get(key.slice(prefix.length)) : undefined;
-    return source !== undefined && skipReasonOf(source) === null;
-  });
-  return { revision, steps, transactions, isPartial };
 }
 
-async function readKeys(
-  { send, revision, isExcluded, progress }: Copy,
-  prefixText: string,
-  isWanted: (name: string) => boolean,
-): Promise<Keys> {
-  const prefix = textToByteString(prefixText);
-  const keys = new Map<string, KeyState>();
-  let bytes = 0;
+async function* pairsOf(job: Copy): AsyncGenerator<Pair, void> {
+  const { flags, prefix, sourcePrefix, revision, sourceRevision } = job;
+  // A move deletes the current source, so that must be what it copies.
+  const movesEarlierState = flags.move === true && sourceRevision !== revision;
+  const streams = [
+    namesIn(job, sourcePrefix, sourceRevision),
+    namesIn(job, prefix, revision),
+    ...(movesEarlierState ? [namesIn(job, sourcePrefix, revision)] : []),
+  ];
+  for await (const [named = null, existing = null, current = named] of joined(streams)) {
+    const source = named && { ...named, key: sourcePrefix + named.key };
+    const target = existing && { ...existing, key: prefix + existing.key };
+    if (source !== null && isOrdinary(source) && current?.modRevision !== source.modRevision) {
+      const text = `${formatKey(source.key).name} has changed since revision ${sourceRevision}`;
+      throw new CommandError(`${text}, so it cannot be moved: nothing was changed`, EXIT.no);
+    }
+    if (source !== null || (target !== null && flags.delete)) yield { source, target };
+  }
+}
+
+/** Yields the keys of a prefix that are not excluded, under their names after the prefix. */
+async function* namesIn(
+  { send, isExcluded }: Copy,
+  prefix: string,
+  revision: number,
+): AsyncGenerator<KeyState, void> {
   for await (const state of keysAt(send, { prefix, revision })) {
     const name = state.key.slice(prefix.length);
-    if (!isWanted(name) || isExcluded(name)) continue;
-    keys.set(name, state);
-    progress.show(`reading ${pluralize(keys.size, "key")}`);
-    bytes += state.key.length + state.value.length;
-    if (keys.size > ENTRIES_MAX || bytes > TOTAL_BYTES_MAX) {
-      const text = `${prefixText} has more than ${ENTRIES_MAX} keys or 1 GiB`;
-      throw new CommandError(`${text}: copy it in parts`, EXIT.failed);
-    }
+    if (!isExcluded(name)) yield { ...state, key: name };
   }
-  return keys;
 }
 
-async function* comparedKeys(
-  keys: Keys,
-  isSpared: (name: string) => boolean,
-  convert: (state: KeyState, name: string) => KeyState,
-): AsyncGenerator<KeyState, void> {
-  for (const [name, state] of keys) if (!isSpared(name)) yield convert(state, name);
+function stepsOfPair(job: Copy, { source, target }: Pair): readonly Step[] {
+  const { flags } = job;
+  const skips = [source, target].flatMap((state) => skipsOf(state));
+  if (skips.length > 0) {
+    if (target !== null && isOrdinary(source)) noteObstacle(job, target);
+    return skips;
+  }
+  // A move writes even an equal key, so that the source is deleted only if the copy exists.
+  const plain = stepOf(source && copyOf(job, source), target, flags.move === true);
+  if (plain === null) return [];
+  const step = flags.diff ? withCurrentValue(plain, target) : plain;
+  if (source === null) return [step];
+  if (step.action === "skip") {
+    if (mustMoveAll(job)) throw incompleteMoveError();
+    if (step.reason === "lock") job.blockingLocks.add(step.key);
+    return [step];
+  }
+  if (!flags.move) return [step];
+  const removal = deletionOf(source);
+  return [{ ...step, removal: flags.diff ? withCurrentValue(removal, source) : removal }];
 }
 
-function copyOf(state: KeyState, key: string): KeyState {
+/** Notes a skipped key of the target that keeps an ordinary key from being copied. */
+function noteObstacle(job: Copy, target: KeyState): void {
+  if (mustMoveAll(job)) {
+    throw refusal(target.key, "has a lease, so --move with --delete cannot move all keys");
+  }
+  if (skipReasonOf(target) === "lock") job.blockingLocks.add(target.key);
+}
+
+/** A second run for the remaining keys would delete the moved ones, whose source is gone. */
+function mustMoveAll({ flags }: Copy): boolean {
+  return flags.move === true && flags.delete === true;
+}
+
+function incompleteMoveError(): CommandError {
+  const problem = "--move with --delete must move all keys in one transaction, and cannot";
+  return new CommandError(`${problem}: copy with --delete, then move without it`, EXIT.failed);
+}
+
+function copyOf({ prefix, sourcePrefix }: Copy, state: KeyState): KeyState {
+  const key = prefix + state.key.slice(sourcePrefix.length);
   if (key.length > KEY_BYTES_MAX) {
     throw refusal(state.key, `needs a target key of more than ${KEY_BYTES_MAX} bytes`);
   }
@@ -153,18 +188,20 @@ function copyOf(state: KeyState, key: string): KeyState {
   return { ...state, key, lease: state.lease && { ...state.lease, id: null, hasEnded: true } };
 }
 
-function skipReasonOf(state: KeyState | undefined): SkipReason | null {
-  if (state === undefined || state.lease === null) return null;
+function isOrdinary(state: KeyState | null): boolean {
+  return state !== null && skipReasonOf(state) === null;
+}
+
+function skipReasonOf(state: KeyState): SkipReason | null {
+  if (state.lease === null) return null;
   const { expiresAt, hasEnded } = state.lease;
   const leaseReason = hasEnded ? "lease_ended" : "leased";
   return lockReasonIn(state) ?? (expiresAt === null ? leaseReason : null);
 }
 
-function skipsOf(keys: Keys): Step[] {
-  return [...keys.values()].flatMap((state) => {
-    const reason = skipReasonOf(state);
-    return reason === null ? [] : { ...deletionOf(state), action: "skip", reason };
-  });
+function skipsOf(state: KeyState | null): readonly Step[] {
+  const reason = state && skipReasonOf(state);
+  return state === null || reason === null ? [] : [skipOf(deletionOf(state), reason)];
 }
 
 function refusal(key: string, problem: string): CommandError {

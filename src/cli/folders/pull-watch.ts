@@ -57,8 +57,8 @@ class Watch {
   readonly #changes = new ChangedKeys();
   readonly #quiet = new QuietWait(() => this.#due.resolve());
   #mirror: Mirror;
-  /** False until a round has written the folder, and after one has failed to. */
-  #holdsRevision = false;
+  /** The revision in the folder. Null until a round has written it, and after one has failed to. */
+  #heldRevision: number | null = null;
   #isEmpty = false;
   /** Only the first plan shows whether the folder is the wrong one. */
   #isFolderAccepted = false;
@@ -128,11 +128,12 @@ class Watch {
     if (this.#quiet.isOver) await this.#quiet.confirm(() => this.#isClusterUp());
     const revision = await this.#takeChanges();
     const hasChanged = await this.#writeFiles(revision);
-    if (!this.#holdsRevision) return;
+    const held = this.#heldRevision;
+    if (held === null) return;
     // A revision that changes no file, such as that of a lock, does not shorten the backoff.
     if (!hasChanged && this.#retryTimer !== null) return;
     signal.throwIfAborted();
-    const code = await job.reload.runIfPending();
+    const code = await job.reload.runIfPending(held);
     if (code !== EXIT.done) return this.#retryLater(`the program has exited with code ${code}`);
     this.#failures = 0;
     clearTimeout(this.#retryTimer ?? undefined);
@@ -165,22 +166,22 @@ class Watch {
       if (!wasEmpty) job.session.warn(`${noFilesText(job)}; waiting for keys`);
       return false;
     }
-    const heldRevision = this.#holdsRevision;
-    this.#holdsRevision = false;
+    const heldRevision = this.#heldRevision;
+    this.#heldRevision = null;
     const planned = mirror.plan();
     if (!this.#isFolderAccepted) await requireConsent(planned, job, this.#signal);
     this.#isFolderAccepted = true;
     if (!this.#quiet.isOver && removalsOf(planned).length > 0) {
-      this.#holdsRevision = heldRevision;
+      this.#heldRevision = heldRevision;
       this.#quiet.wait();
       return false;
     }
     this.#quiet.end();
     const plan = await mirror.write(writeOptionsOf(job, this.#signal), planned);
-    this.#holdsRevision = true;
+    this.#heldRevision = revision;
     const skipped = printSkipped(job, mirror);
     const hasChanged = plan.writes.length + plan.removals.length > 0;
-    if (hasChanged || !heldRevision) printResult(job, { plan, revision, skipped });
+    if (hasChanged || heldRevision === null) printResult(job, { plan, revision, skipped });
     return hasChanged;
   }
 

@@ -7,7 +7,7 @@ import { historyAt } from "../history/revision-times.ts";
 import { Output } from "../output.ts";
 import { Progress } from "../progress.ts";
 import type { Session } from "../session.ts";
-import { senderOf } from "../step-preview.ts";
+import { senderOf } from "../step-writing.ts";
 import { pluralize } from "../units.ts";
 import { exclusionsOf } from "./exclusions.ts";
 import { Folder } from "./folder.ts";
@@ -106,7 +106,7 @@ export async function pull(
     const skipped = printSkipped(job, mirror);
     printResult(job, { plan, revision, skipped });
     signal.throwIfAborted();
-    const code = await job.reload.runIfPending();
+    const code = await job.reload.runIfPending(revision);
     if (code === EXIT.done) return isPartial(skipped) ? EXIT.partly : EXIT.done;
     session.warn(`the program has exited with code ${code}: the next pull runs it again`);
     return code;

@@ -32,8 +32,8 @@ interface Entry {
 }
 
 /** All files are held in memory, and links to folders can multiply them. */
-export const ENTRIES_MAX = 1_000_000;
-export const TOTAL_BYTES_MAX = 1024 ** 3;
+const ENTRIES_MAX = 1_000_000;
+const TOTAL_BYTES_MAX = 1024 ** 3;
 
 /**
  * Kubernetes mounts a ConfigMap or Secret as links into `..data`, which links to a dated folder.

@@ -1,19 +1,18 @@
 /** `quorate push`: compares the files of a folder with the keys of a prefix. */
 import { textToByteString } from "../../lib/buffer.nodejs.ts";
-import { keysAt, type KeyState, type Send, type Step, stepsBetween } from "../../client/undo.ts";
+import { keysAt, type KeyState, type Send, stepsBetween } from "../../client/undo.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { historyAt } from "../history/revision-times.ts";
 import { Output } from "../output.ts";
 import { Progress } from "../progress.ts";
 import type { Session } from "../session.ts";
-import { senderOf } from "../step-preview.ts";
+import { senderOf } from "../step-writing.ts";
 import { pluralize } from "../units.ts";
 import { exclusionsOf } from "./exclusions.ts";
 import { Folder } from "./folder.ts";
 import { isReserved, segmentsOf } from "./names.ts";
 import { refuseIgnoredFiles } from "./push-ignored.ts";
 import { type FolderContent, readFolder, type SourceOptions } from "./push-source.ts";
-import { transactionsOf } from "./transactions.ts";
 import { type Comparison, type Destination, type WriteFlags, writePrefix } from "./write-prefix.ts";
 
 export interface PushFlags extends WriteFlags {
@@ -68,17 +67,14 @@ async function compare(job: Push): Promise<Comparison> {
     session.warn(text);
   }
   const { revision } = await historyAt(session.caller);
-  const [files, keys] = [filesAsKeys(prefix, content), comparedKeys(job, content, revision)];
-  const steps: Step[] = [];
-  for await (const step of stepsBetween(files, keys, { withCurrentValues: flags.diff === true })) {
-    steps.push(step);
-  }
-  const transactions = transactionsOf(steps);
-  const isPartial = steps.some(({ action, key, reason }) => {
-    const hasFile = content.files.has(key.slice(prefix.length));
-    return action === "skip" && (hasFile || reason === "maybe_lock");
-  });
-  return { revision, steps, transactions, isPartial };
+  const options = { withCurrentValues: flags.diff === true };
+  return {
+    revision,
+    steps: () =>
+      stepsBetween(filesAsKeys(prefix, content), comparedKeys(job, content, revision), options),
+    isMissed: ({ key, reason }) =>
+      reason === "maybe_lock" || content.files.has(key.slice(prefix.length)),
+  };
 }
 
 async function* filesAsKeys(

@@ -35,11 +35,12 @@ export class Reload {
     this.#hasMarked = true;
   }
 
-  /** Must be called only while the folder holds a whole revision. Resolves to the exit code. */
-  async runIfPending(): Promise<number> {
+  /** Must be called only while the folder holds all of `revision`. Resolves to the exit code. */
+  async runIfPending(revision: number): Promise<number> {
     if (this.#words.length === 0) return EXIT.done;
     if (!this.#hasMarked && !this.#isPending) return EXIT.done;
-    const { environment: env, warn } = this.#session;
+    const { environment, warn } = this.#session;
+    const env = { ...environment, QUORATE_REVISION: String(revision) };
     const code = await runProgram(this.#words, { env, warn });
     if (code !== EXIT.done) return code;
     this.#hasMarked = false;

@@ -1,22 +1,25 @@
 /** The stages that `push` and `copy` share after their comparison: confirm, write and report. */
 import { QuorateError } from "../../client/error.ts";
+import { TXN_ITEMS_MAX, TXN_JSON_BYTES_MAX, isLongTxn } from "../../client/txn-limits.ts";
+import type { Send, Step, Steps } from "../../client/undo.ts";
+import { changedSteps, commit, dryRun, isUnknown, type Writing } from "../../client/undo-commit.ts";
 import {
-  bytesToWrite,
-  checkWritable,
-  type Send,
-  type Step,
+  asOneTransaction,
+  BATCH_CHANGES_MAX,
+  batchesOf,
+  byRank,
   transactionOf,
-} from "../../client/undo.ts";
-import { TXN_LENGTH_MAX } from "../../core/kv/commands/operation.ts";
+  withRemoval,
+  WriteSize,
+} from "../../client/undo-transactions.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import type { Progress } from "../progress.ts";
+import { saveSteps } from "../saved-steps.ts";
 import type { Session } from "../session.ts";
 import {
   approve,
-  canRevert,
   count,
   countFields,
-  type Counts,
   formatKey,
   formatStep,
   noCounts,
@@ -25,9 +28,10 @@ import {
   preview,
   requireRoom,
   resultText,
-  senderOf,
   writesOf,
 } from "../step-preview.ts";
+import { senderOf, writingOf } from "../step-writing.ts";
+import { adviceAfterStop, undoAdvice, type Written } from "../undo/advice.ts";
 import { formatSize, pluralize } from "../units.ts";
 
 export interface WriteFlags {
@@ -40,19 +44,28 @@ export interface WriteFlags {
   readonly atomic: boolean;
 }
 
-export interface Destination {
+export interface Destination extends Pick<Written, "commandFor"> {
   readonly prefix: string;
-  /** Returns the command that returns the written prefixes to a revision. */
-  readonly commandFor: (revision: number) => string;
 }
 
 /** The differences between the source and the keys at `revision`. */
 export interface Comparison {
   readonly revision: number;
-  readonly steps: readonly Step[];
-  readonly transactions: readonly (readonly Step[])[];
-  /** Whether it skips a key that the user probably wants to be written or deleted. */
-  readonly isPartial: boolean;
+  /** The revision at which a copy reads its source. */
+  readonly sourceRevision?: number;
+  /** Compares the keys while it yields, so it holds few of them in memory. */
+  readonly steps: () => AsyncGenerator<Step, void>;
+  /** Whether the user probably wants a skipped key to be written or deleted. */
+  readonly isMissed: (skipped: Step) => boolean;
+  /** The refusal if the steps need several transactions, even with `--no-atomic`. */
+  readonly refusalToDivide?: CommandError | undefined;
+}
+
+/** A finished comparison. */
+interface Changes extends Comparison {
+  readonly readSteps: () => Steps;
+  /** All writes, if they are one transaction. */
+  readonly whole: readonly Step[] | null;
 }
 
 interface Job {
@@ -72,68 +85,114 @@ interface Job {
   readonly refusal: (key: string, problem: string) => CommandError;
 }
 
-/** The revisions before the first write and after the last one. */
-interface Written {
-  readonly before: number;
-  readonly after: number;
-}
-
 /** Returns the exit code. Rejects with CommandError, Interrupted or QuorateError. */
 export async function writePrefix(comparison: Comparison, job: Job): Promise<number> {
-  const { session, given, flags } = job;
-  const plan: Plan = {
-    readSteps: () => comparison.steps,
-    purpose: `To ${job.name} ${job.source} to ${given.prefix}`,
-    diffLabel: flags.diff === true ? job.diffLabel : null,
-    check: () => check(job, comparison),
-  };
-  const exitCode = comparison.isPartial ? EXIT.partly : EXIT.done;
-  if (flags.dryRun === true) {
-    const counts = await preview(plan, session.output);
-    const summary = { prefix: given.prefix, ...countFields(counts), dry_run: true };
-    session.output.print(planText(plan, counts), summary);
-    const differs = flags.exitCode === true && writesOf(counts) > 0;
-    await plan.check().catch((error: unknown) => {
-      // The exit code reports differences even if they cannot be written.
-      if (!differs || !(error instanceof CommandError)) throw error;
-      session.warn(error.message);
-    });
-    return differs ? EXIT.no : exitCode;
+  const { flags, progress } = job;
+  // A preview lists all changes, even if they do not fit.
+  const refusal = flags.dryRun === true ? null : refusalToDivide(job, comparison);
+  const steps = refusal === null ? comparison.steps() : whileFitting(comparison.steps(), refusal);
+  const saved = await saveSteps(steps).finally(() => progress.end());
+  try {
+    const readSteps = (): Steps => saved ?? comparison.steps();
+    const changesMax = flags.atomic ? TXN_ITEMS_MAX : BATCH_CHANGES_MAX;
+    const whole = await asOneTransaction(readSteps(), changesMax);
+    const changes = { ...comparison, readSteps, whole };
+    const plan = planOf(job, changes);
+    if (flags.dryRun === true) return await showPlan(job, changes, plan);
+    await approve(plan, job.session.output, { yes: flags.yes === true });
+    const written = await interruptible((signal) => write(job, changes, signal));
+    await report(job, changes, written);
+    return await exitCodeOf(changes);
+  } finally {
+    saved?.close();
   }
-  await approve(plan, session.output, { yes: flags.yes === true, question: "Continue?" });
-  const written = await interruptible((signal) => write(job, comparison, signal));
-  await report(job, comparison, written);
-  return exitCode;
+}
+
+/** Returns null if the steps may take several transactions. */
+function refusalToDivide({ flags }: Job, comparison: Comparison): CommandError | null {
+  if (comparison.refusalToDivide !== undefined) return comparison.refusalToDivide;
+  if (!flags.atomic) return null;
+  const limit = `${TXN_ITEMS_MAX} changes and ${formatSize(TXN_JSON_BYTES_MAX)} in base64`;
+  const text = `the changes do not fit one transaction, which holds ${limit}`;
+  return new CommandError(`${text}: add --no-atomic`, EXIT.failed);
+}
+
+/** Ends the comparison with `refusal` as soon as the steps exceed one transaction. */
+async function* whileFitting(steps: Steps, refusal: CommandError): AsyncGenerator<Step, void> {
+  const size = new WriteSize();
+  for await (const step of steps) {
+    size.add(step);
+    if (size.exceeds()) throw refusal;
+    yield step;
+  }
+}
+
+function planOf(job: Job, changes: Changes): Plan {
+  const { sourceRevision } = changes;
+  const at = sourceRevision === undefined ? "" : ` at revision ${sourceRevision}`;
+  return {
+    readSteps: () => allStepsOf(changes),
+    purpose: `To ${job.name} ${job.source}${at} to ${job.given.prefix}`,
+    diffLabel: job.flags.diff === true ? job.diffLabel : null,
+    check: () => check(job, changes),
+  };
+}
+
+async function* allStepsOf({ readSteps }: Changes): AsyncGenerator<Step, void> {
+  for await (const step of readSteps()) yield* withRemoval(step);
+}
+
+async function showPlan(
+  { session, given, flags }: Job,
+  changes: Changes,
+  plan: Plan,
+): Promise<number> {
+  const counts = await preview(plan, session.output);
+  const columns = { prefix: given.prefix, ...countFields(counts), dry_run: true };
+  const data = { ...columns, source_revision: changes.sourceRevision };
+  session.output.print(planText(plan, counts), data, Object.values(columns));
+  const differs = flags.exitCode === true && writesOf(counts) > 0;
+  await plan.check().catch((error: unknown) => {
+    // The exit code reports differences even if they cannot be written.
+    if (!differs || !(error instanceof CommandError)) throw error;
+    session.warn(error.message);
+  });
+  return differs ? EXIT.no : exitCodeOf(changes);
+}
+
+async function exitCodeOf({ readSteps, isMissed }: Changes): Promise<number> {
+  for await (const step of readSteps()) {
+    if (step.action === "skip" && isMissed(step)) return EXIT.partly;
+  }
+  return EXIT.done;
 }
 
 /** Rejects with CommandError if the cluster would refuse any of the transactions. */
-async function check(job: Job, { transactions }: Comparison): Promise<void> {
-  const writes = transactions.flat();
-  if (writes.length === 0) return;
-  const puts = writes.filter(({ action }) => action !== "delete");
-  if (puts.length > 0) await requireAcceptedSize(job, puts);
-  if (transactions.length > 1 && job.flags.atomic) {
-    const needed = `${pluralize(writes.length, "change")} of ${formatSize(bytesToWrite(writes))}`;
-    const limit = `one transaction holds ${TXN_LENGTH_MAX} changes and nearly 6 MiB`;
-    throw new CommandError(`there are ${needed}, but ${limit}: add --no-atomic`, EXIT.failed);
-  }
-  // The deletes of a later transaction free no space for the puts. Those of a move's source do.
-  const isLater = ({ action, key }: Step): boolean =>
-    transactions.length > 1 && action === "delete" && key.startsWith(job.prefix);
-  await requireRoom(
-    job.send,
-    [{ prefix: job.prefix }],
-    writes.filter((step) => !isLater(step)),
-  );
+async function check(job: Job, changes: Changes): Promise<void> {
+  const { whole } = changes;
+  if (whole?.length === 0) return;
+  await requireAcceptedSize(job, changes.readSteps());
+  const refusal = whole === null ? refusalToDivide(job, changes) : null;
+  if (refusal !== null) throw refusal;
+  await requireRoom(job.send, [{ prefix: job.prefix }], whole ?? untilLastPut(changes));
+}
+
+/** The deletes of a later transaction free no space for the puts. Those of a move's source do. */
+async function* untilLastPut({ readSteps }: Changes): AsyncGenerator<Step, void> {
+  for await (const step of readSteps()) if (step.action !== "delete") yield* withRemoval(step);
 }
 
 /** No route reports the limit of a value, so the largest one is tried without being written. */
-async function requireAcceptedSize(job: Job, puts: readonly Step[]): Promise<void> {
+async function requireAcceptedSize(job: Job, steps: Steps): Promise<void> {
   const { session, flags } = job;
-  const largest = puts.reduce((a, b) => (b.value.length > a.value.length ? b : a));
+  let largest: Step | null = null;
+  for await (const step of steps) {
+    const isPut = step.action === "create" || step.action === "update";
+    if (isPut && step.value.length > (largest?.value.length ?? -1)) largest = step;
+  }
+  if (largest === null) return;
   try {
-    // It is sent as a read, because its outcome is never unknown.
-    await checkWritable(senderOf(session, "read"), [largest]);
+    await dryRun(senderOf(session, true), [{ ...largest, lease: null }]);
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
     // A preview needs only the permission to read, and the check of the quotas explains more.
@@ -144,49 +203,54 @@ async function requireAcceptedSize(job: Job, puts: readonly Step[]): Promise<voi
   }
 }
 
-/** Resolves to null if there is nothing to write. */
-async function write(
-  job: Job,
-  { transactions, revision: compared }: Comparison,
-  signal: AbortSignal,
-): Promise<Written | null> {
+/**
+ * Among several transactions, deletes come last, so that a renamed file is never missing. Values
+ * that shrink come first, so that the quota is fullest after the last put.
+ */
+function rankOf({ action, bytes, currentBytes }: Step): number {
+  if (action === "delete") return 2;
+  return bytes <= currentBytes ? 0 : 1;
+}
+
+async function write(job: Job, changes: Changes, signal: AbortSignal): Promise<Written> {
   const { session, given, progress } = job;
-  let written: Written | null = null;
+  const { whole, readSteps, revision: comparedAt } = changes;
+  const writing = writingOf(session, { comparedAt, signal, isDivisible: isLongTxn });
+  const revisions: number[] = [];
+  const written = (): Written => {
+    const before = revisions[0] === undefined ? comparedAt : revisions[0] - 1;
+    return { revisions, before, commandFor: given.commandFor };
+  };
   let total = 0;
   try {
-    for (const steps of transactions) {
-      signal.throwIfAborted();
-      const after = await writeTransaction(job, steps);
-      const before: number = written?.before ?? after - 1;
-      written = { before, after };
+    for await (const steps of whole === null ? batchesOf(byRank(readSteps, rankOf)) : [whole]) {
+      if (steps.length > 0) revisions.push(await writeTransaction(writing, steps));
       total += steps.length;
       progress.show(`writing ${pluralize(total, "key")}`);
     }
     progress.end();
-    return written;
+    return written();
   } catch (error) {
     progress.end();
-    const isUnknown = error instanceof QuorateError && error.outcome === "unknown";
-    if (written === null && !isUnknown) throw error;
+    if (revisions.length === 0 && !isUnknown(error)) throw error;
     const state = total === 0 ? "was not confirmed" : `stopped after ${pluralize(total, "key")}`;
-    const revert = given.commandFor(written?.before ?? compared);
-    session.warn(`the ${job.name} ${state}: run it again, or undo it: ${revert}`);
+    const undo = adviceAfterStop(written(), "undo", isUnknown(error));
+    session.warn(`the ${job.name} ${state}: run it again, or ${undo}`);
     const isRefusal = error instanceof QuorateError || error instanceof CommandError;
-    throw isRefusal && !isUnknown ? new CommandError(error.message, EXIT.partly) : error;
+    throw isRefusal && !isUnknown(error) ? new CommandError(error.message, EXIT.partly) : error;
   }
 }
 
 /** Resolves to the revision of the write. */
-async function writeTransaction({ send, session }: Job, steps: readonly Step[]): Promise<number> {
+async function writeTransaction(writing: Writing, steps: readonly Step[]): Promise<number> {
   const txn = transactionOf(steps);
   const expired = steps[txn.success.indexOf(null)];
   if (expired !== undefined)
     throw conflictError(`the source of ${formatKey(expired.key).name} has expired`);
-  const result = await send("POST", "/v1/txn", txn);
-  const { succeeded, revision } = result as { succeeded: boolean; revision: number };
-  if (succeeded) return revision;
+  const revision = await commit(writing, steps, txn);
+  if (revision !== null) return revision;
   // The conflict is certain, even if the key cannot be read.
-  const changed = await findChanged(session, steps).catch(() => undefined);
+  const [changed] = await changedSteps(writing.send, steps).catch(() => []);
   throw conflictError(
     `${changed === undefined ? "a key" : formatKey(changed.key).name} has changed`,
   );
@@ -197,40 +261,24 @@ function conflictError(cause: string): CommandError {
   return new CommandError(`${text}: review the change with --dry-run --diff`, EXIT.no);
 }
 
-async function findChanged({ client }: Session, steps: readonly Step[]): Promise<Step | undefined> {
-  const success = steps.map(({ key }) => {
-    return { get: { key: btoa(key), keyEncoding: "base64", keysOnly: true } } as const;
-  });
-  const { results } = await client.txn({ success });
-  const revisions = results.map((each) => ("get" in each ? each.get.items[0]?.modRevision : 0));
-  return steps.find(({ modRevision }, at) => modRevision !== (revisions[at] ?? 0));
-}
-
-async function report(job: Job, comparison: Comparison, written: Written | null): Promise<void> {
+async function report(job: Job, changes: Changes, written: Written): Promise<void> {
   const { session, given } = job;
   // A script captures the raw output of a copy, which is only the revision for an undo.
   const isBare = job.name !== "push" && session.output.format === "raw";
-  const counts: Counts = noCounts();
-  for (const step of comparison.steps) {
+  const counts = noCounts();
+  for await (const step of allStepsOf(changes)) {
     count(counts, step, step.reason ?? "done");
     if (step.reason === undefined) continue;
     const skipped = formatStep(step, step.reason);
     if (isBare) session.warn(skipped.text);
     else session.output.printResult(skipped);
   }
-  const isRevertible = written !== null && (await canRevert(session, written.before));
-  const undo = isRevertible ? given.commandFor(written.before) : null;
-  if (written !== null && undo === null) {
-    session.warn(
-      `revision ${written.before} is compacted, so only a backup can undo this ${job.name}`,
-    );
-  }
-  const revision = written?.after ?? comparison.revision;
+  const advice = await undoAdvice(session, written, { verb: "undo", name: job.name });
+  const revision = written.revisions.at(-1) ?? changes.revision;
   const verb = writesOf(counts) === 0 ? "is unchanged" : "is written";
-  const result = resultText(`${given.prefix} ${verb} at revision ${revision}`, counts);
-  const text = undo === null ? result : `${result}\nTo undo it: ${undo}`;
-  const columns = { prefix: given.prefix, ...countFields(counts), revision, undo };
-  const previous = written?.before ?? revision;
-  const raw = isBare ? [previous] : Object.values(columns);
-  session.output.print(text, { ...columns, previous_revision: previous }, raw);
+  const text = resultText(`${given.prefix} ${verb} at revision ${revision}`, counts) + advice.text;
+  const columns = { prefix: given.prefix, ...countFields(counts), revision, undo: advice.command };
+  const revisions = { previous_revision: written.before, source_revision: changes.sourceRevision };
+  const raw = isBare ? [written.before] : Object.values(columns);
+  session.output.print(text, { ...columns, ...revisions }, raw);
 }

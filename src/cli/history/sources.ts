@@ -2,8 +2,7 @@
 import type { RestorePoint } from "../../backup/reading/backup-content.ts";
 import { QuorateError } from "../../client/error.ts";
 import { hidesRenewals } from "../../client/lock-renewals.ts";
-import { batchesOf, checkOptions } from "../../client/watch.ts";
-import { CommandError, EXIT } from "../exit.ts";
+import { pastChanges } from "./past-changes.ts";
 import { historyAt, timeReader } from "./revision-times.ts";
 import { type Session, warn } from "../session.ts";
 import type { PointInTime } from "../times.ts";
@@ -36,27 +35,8 @@ export async function clusterHistory(
   const wanted = since && (await historyAt(caller, since).catch(nullIfCompacted));
   const start = startAfter(wanted === null ? null : wanted?.revision, oldest);
   const previous = prev === true || (output.format === "table" && hidesRenewals({ prefix }));
-  async function* changesAfter(revision: number): AsyncGenerator<readonly Change[], void> {
-    const options = { key, prefix, since: revision, previous };
-    checkOptions(options);
-    const ending = new AbortController();
-    const batches = batchesOf(caller, { ...options, signal: ending.signal });
-    try {
-      for (let next = await batches.next(); !next.done; next = await batches.next()) {
-        const { events } = next.value;
-        if (events.some(({ type }) => type === "reset")) {
-          throw new CommandError("the history was compacted meanwhile: try again", EXIT.failed);
-        }
-        if (next.value.revision > last) return;
-        yield events.filter((event) => "key" in event);
-        if (next.value.revision === last) return;
-      }
-    } finally {
-      // A stream that ends without an abort would make the caller leave its node.
-      ending.abort();
-      await batches.return();
-    }
-  }
+  const changesAfter = (revision: number): HistorySource["changes"] =>
+    pastChanges(caller, { key, prefix, previous, since: revision, until: last });
   async function* changes(): AsyncGenerator<readonly Change[], void> {
     try {
       yield* changesAfter(start);

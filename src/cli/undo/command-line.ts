@@ -3,7 +3,10 @@ import type { Command } from "commander";
 import { quote } from "../../lib/text.ts";
 import { withoutSecrets } from "../secrets.ts";
 
-/** The keys of an undo, as the user has named them. */
+/** What an undo takes back: one change, or all changes after a revision. */
+export type UndoPoint = { readonly change: number } | { readonly to: number };
+
+/** The keys of an undo, as the user has named them. The empty prefix stands for `--all-keys`. */
 export interface Selection {
   readonly prefixes: readonly string[];
   readonly keys: readonly string[];
@@ -12,8 +15,8 @@ export interface Selection {
 /** A revision means nothing in another cluster, so these options are repeated if typed. */
 const ACCESS_OPTIONS = ["endpoints", "cacert", "cert", "key", "user"];
 
-/** Returns the command that returns `selection` to a revision, in the cluster of `running`. */
-export function undoCommand(running: Command, selection: Selection, revision: number): string {
+/** Returns the command that undoes `selection`, in the cluster of `running`. */
+export function undoCommand(running: Command, selection: Selection, point: UndoPoint): string {
   const typed = ACCESS_OPTIONS.filter((name) => running.getOptionValueSource(name) === "cli");
   const words = withoutSecrets(
     typed.flatMap((name) => [`--${name}`, String(running.getOptionValue(name))]),
@@ -23,13 +26,16 @@ export function undoCommand(running: Command, selection: Selection, revision: nu
   );
   return [
     "quorate undo",
-    ...selection.prefixes.map((each) =>
-      each.startsWith("-") ? option("--prefix", each) : quote(each),
-    ),
+    ...selection.prefixes.map(prefixWords),
     ...selection.keys.map((key) => option("--exact", key)),
-    `--to ${revision}`,
+    "change" in point ? `--change ${point.change}` : `--to ${point.to}`,
     ...access,
   ].join(" ");
+}
+
+function prefixWords(prefix: string): string {
+  if (prefix === "") return "--all-keys";
+  return prefix.startsWith("-") ? option("--prefix", prefix) : quote(prefix);
 }
 
 function option(flag: string, value: string): string {

@@ -1,7 +1,14 @@
 /** Where an undo reads the earlier state: the cluster's history, or a backup. */
 import { type PastState, readStore } from "../../backup/reading/read-store.ts";
 import { QuorateError } from "../../client/error.ts";
-import { type KeyLease, type KeyState, keysAt, type Send, type Target } from "../../client/undo.ts";
+import {
+  type KeyLease,
+  type KeyState,
+  type KeyStates,
+  keysAt,
+  type Send,
+  type Target,
+} from "../../client/undo.ts";
 import { validateLeaseId } from "../../client/values.ts";
 import { type Key, keyAfter, prefixEnd } from "../../core/kv/mvcc/key.ts";
 import { type Page, runToCompletion } from "../../core/kv/mvcc/range.ts";
@@ -13,20 +20,24 @@ import { historyAt } from "../history/revision-times.ts";
 import type { Session } from "../session.ts";
 import { formatLocalTime, type PointInTime, withLocalTimes } from "../times.ts";
 
+type Opener = Pick<Session, "caller" | "warn">;
+
 export interface SourceFlags {
+  readonly change?: number;
   readonly to?: PointInTime | "latest";
   readonly from?: string;
   readonly identity?: string;
 }
 
-/** An earlier state. */
+/** An earlier state, and the history around it. */
 export interface Source {
+  /** The revision to return to. With `--change`, it is the one before the change. */
   readonly revision: number;
   /** When that revision was written, in RFC 3339; null if that is unknown. */
   readonly time: string | null;
-  /** For the user, such as "revision 7 (2026-05-04T14:05:00Z)". */
+  /** Names that revision or the change for the user, as in "revision 7 (2026-05-04T14:05:00Z)". */
   readonly label: string;
-  keys(target: Target): AsyncIterator<KeyState, void>;
+  keys(target: Target, revision: number): KeyStates;
 }
 
 /** The number of leases whose existence is cached. */
@@ -35,31 +46,52 @@ const PAGE_KEYS = 1_000;
 const PAGE_BYTES = 2 * 1024 * 1024;
 
 /** Rejects with CommandError, OperatorError or QuorateError. */
-export async function openSource(
-  { caller, warn }: Pick<Session, "caller" | "warn">,
+export function openSource(session: Opener, send: Send, flags: SourceFlags): Promise<Source> {
+  const { from, change } = flags;
+  const wanted = change === undefined ? flags : { ...flags, to: { revision: change } };
+  if (from !== undefined) return openBackup(session, send, { ...wanted, from });
+  return openHistory(session, send, wanted).catch((error: unknown) => {
+    if (!(error instanceof QuorateError) || error.code !== "REVISION_COMPACTED") throw error;
+    const later = change === undefined ? "choose a later --to, or " : "";
+    const text = `${withLocalTimes(error.message)}; ${later}use a backup with --from`;
+    throw new CommandError(text, EXIT.failed);
+  });
+}
+
+async function openHistory({ caller }: Opener, send: Send, flags: SourceFlags): Promise<Source> {
+  const { to, change } = flags;
+  const named = await historyAt(caller, to);
+  const label = labelOf(named.revision, named.time === null ? null : Date.parse(named.time));
+  const earlier = change === undefined ? named : await historyAt(caller, { revision: change - 1 });
+  return {
+    revision: earlier.revision,
+    time: earlier.time,
+    label,
+    keys: (target, revision) => keysAt(send, { ...target, revision }),
+  };
+}
+
+async function openBackup(
+  { warn }: Opener,
   send: Send,
-  { from, to, identity }: SourceFlags,
+  { from, to, change, identity }: SourceFlags & { readonly from: string },
 ): Promise<Source> {
-  if (from === undefined) {
-    const { revision, time } = await historyAt(caller, to).catch(suggestBackup);
-    const label = labelOf(revision, time === null ? null : Date.parse(time));
-    return { revision, time, label, keys: (target) => keysAt(send, { ...target, revision }) };
-  }
   // A location may have the backups of several clusters.
   const { cluster_id: cluster } = (await send("GET", "/v1/cluster")) as { cluster_id: string };
   const past = await readStore(from, to, { identityFile: identity, cluster, onWarning: warn });
-  const { revision, time, file } = past;
-  const label = `${labelOf(revision, time)} from ${file}`;
-  const written = time === null ? null : formatTime(time);
-  return { revision, time: written, label, keys: (target) => keysOf(past, target, send) };
-}
-
-function suggestBackup(error: unknown): never {
-  if (!(error instanceof QuorateError) || error.code !== "REVISION_COMPACTED") throw error;
-  throw new CommandError(
-    `${withLocalTimes(error.message)}; choose a later --to, or use a backup with --from`,
-    EXIT.failed,
-  );
+  const { store, file } = past;
+  const earlier = change === undefined ? past.revision : change - 1;
+  if (store.problemAt(earlier) !== null) {
+    const text = `${file} lacks the state before revision ${past.revision}: use an older backup`;
+    throw new CommandError(text, EXIT.failed);
+  }
+  const time = change === undefined ? past.time : store.times.timeOf(earlier);
+  return {
+    revision: earlier,
+    time: time === null ? null : formatTime(time),
+    label: `${labelOf(past.revision, past.time)} from ${file}`,
+    keys: (target, revision) => keysOf({ ...past, revision }, target, send),
+  };
 }
 
 function labelOf(revision: number, time: number | null): string {

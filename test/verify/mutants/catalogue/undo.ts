@@ -2,6 +2,7 @@
 import type { Mutation } from "../mutation.ts";
 
 const steps = "src/client/undo.ts";
+const transactions = "src/client/undo-transactions.ts";
 const preview = "src/client/undo-quotas.ts";
 
 const tests = ["test/client/undo-model.slow.test.ts"];
@@ -23,7 +24,7 @@ export const undo: readonly Mutation[] = [
   {
     id: "N2-undo-in-key-order",
     breaks: "An undo writes in key order, and uses space before it frees it.",
-    edits: [{ file: steps, from: "const rank = rankOf(step);", to: "const rank = 0;" }],
+    edits: [{ file: transactions, from: "const rank = rankOf(step);", to: "const rank = 0;" }],
     tests,
   },
   {

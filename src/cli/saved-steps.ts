@@ -1,28 +1,49 @@
 /**
- * Keeps the steps of an undo in a temporary file. The history may be compacted while the user reads
- * the preview, or because of the undo's own writes, and the steps may not fit into memory.
+ * Keeps the steps of `undo`, `push` and `copy`. The history may be compacted while the user reads
+ * the preview, or because of the command's own writes. Steps that would take much memory are kept
+ * in a temporary file.
  */
 import { Buffer } from "node:buffer";
-import type { Step } from "../../client/undo.ts";
-import { type OpenFile, spoolToTempFile } from "../../etcd/files/files.ts";
+import type { Step } from "../client/undo.ts";
+import { type OpenFile, spoolToTempFile } from "../etcd/files/files.ts";
 
 export interface SavedSteps extends Iterable<Step> {
   close(): void;
 }
 
+/** The steps of any one transaction stay in memory. */
+const MEMORY_BYTES_MAX = 16 * 1024 * 1024;
+/** The memory of a step besides its key and values. */
+const STEP_BYTES = 256;
 const LENGTH_BYTES = 4;
 /** The errors of a temporary directory that is missing, read-only or full. */
 const UNUSABLE = new Set(["ENOENT", "ENOTDIR", "EACCES", "EPERM", "EROFS", "ENOSPC", "EDQUOT"]);
 
 /** Resolves to null if there is no room for the file, as in a container without /tmp. */
-export async function saveSteps(steps: AsyncIterable<Step>): Promise<SavedSteps | null> {
+export async function saveSteps(steps: AsyncGenerator<Step, void>): Promise<SavedSteps | null> {
+  const first: Step[] = [];
+  for (let bytes = 0; bytes <= MEMORY_BYTES_MAX; ) {
+    const { value: step } = await steps.next();
+    if (step === undefined) return { [Symbol.iterator]: () => first.values(), close() {} };
+    first.push(step);
+    bytes += memoryOf(step);
+  }
+  async function* all(): AsyncGenerator<Step, void> {
+    yield* first.splice(0);
+    yield* steps;
+  }
   try {
-    const file = await spoolToTempFile(encoded(steps));
+    const file = await spoolToTempFile(encoded(all()));
     return { [Symbol.iterator]: () => decoded(file), close: () => file.close() };
   } catch (error) {
     if (UNUSABLE.has((error as NodeJS.ErrnoException).code ?? "")) return null;
     throw error;
   }
+}
+
+function memoryOf({ key, value, currentValue = "", removal }: Step): number {
+  const own = STEP_BYTES + key.length + value.length + currentValue.length;
+  return removal === undefined ? own : own + memoryOf(removal);
 }
 
 async function* encoded(steps: AsyncIterable<Step>): AsyncGenerator<Uint8Array> {

@@ -1,0 +1,85 @@
+/** How `undo`, `push`, `pull` and `copy` reach the cluster. */
+import { Buffer } from "node:buffer";
+import { isTransient, QuorateError, withMessage } from "../client/error.ts";
+import { isLongTxn, isReadOnlyTxn, txnKindOf } from "../client/txn-limits.ts";
+import type { Send } from "../client/undo.ts";
+import type { Writing } from "../client/undo-commit.ts";
+import { BATCH_CHANGES_MAX } from "../client/undo-transactions.ts";
+import { byteStringToText, textToByteString } from "../lib/buffer.nodejs.ts";
+import { pastChanges } from "./history/past-changes.ts";
+import type { Session } from "./session.ts";
+import { acceptWithoutValues } from "./without-values.ts";
+
+type Connection = Pick<Session, "caller" | "mayExtendTimeout">;
+
+interface WritingOptions {
+  /** The revision at which the steps were compared with the keys. */
+  readonly comparedAt: number;
+  readonly signal: AbortSignal;
+  /** Whether `--no-atomic` would divide this transaction. */
+  readonly isDivisible: (body: object) => boolean;
+}
+
+/** What each MiB of a request adds to the default timeout. It allows for about 1 Mbit/s. */
+const EXTRA_MS_PER_MIB = 10_000;
+/** Keeps the timeout valid for a value that is too large for any cluster. */
+const EXTRA_MS_MAX = 240_000;
+const MIB = 1024 * 1024;
+const SLOW_LINK_ADVICE =
+  "on a slow link, add --no-atomic to write in batches of 1 MiB, or raise --timeout";
+/** How a node before 0.14.0 refuses a long transaction. The commands stay within today's limits. */
+const TOO_LONG = /^INVALID_(PARAM|JSON): .*(maximum is \d+|more than \d+ (parts|bytes))/;
+
+/** With `isDryRun`, transactions are sent as reads too, so their outcome is never unknown. */
+export function senderOf({ caller, mayExtendTimeout }: Connection, isDryRun = false): Send {
+  return (method, path, json) => {
+    const mayWrite = path === "/v1/txn" && !isDryRun && !isReadOnlyTxn(json ?? {});
+    const kind = mayWrite ? txnKindOf(json ?? {}) : "read";
+    const body = json && Buffer.from(JSON.stringify(json));
+    const content = body && { body, headers: { "content-type": "application/json" } };
+    const timeoutMs = caller.timeoutMs + (mayExtendTimeout ? extraTimeMs(body?.length ?? 0) : 0);
+    return caller
+      .call({ kind, method, path, ...content }, { timeoutMs })
+      .catch(acceptWithoutValues);
+  };
+}
+
+function extraTimeMs(bytes: number): number {
+  return Math.min(Math.floor((bytes / MIB) * EXTRA_MS_PER_MIB), EXTRA_MS_MAX);
+}
+
+export function writingOf(connection: Connection, options: WritingOptions): Writing {
+  const { comparedAt, signal, isDivisible } = options;
+  const { caller } = connection;
+  const send = senderOf(connection);
+  return {
+    comparedAt,
+    send(method, path, body) {
+      // Checked between requests, so that every write that was sent is counted.
+      signal.throwIfAborted();
+      return send(method, path, body).catch((error: unknown) => {
+        const mayHelp = error instanceof QuorateError && body !== undefined && isDivisible(body);
+        throw mayHelp ? withAdviceToDivide(error, body) : error;
+      });
+    },
+    async *revisionsOf(bytes, span) {
+      const key = byteStringToText(bytes);
+      if (textToByteString(key) !== bytes) throw new Error("a binary key cannot be watched");
+      // A watch would wait for the end of an outage.
+      const ending = AbortSignal.any([signal, AbortSignal.timeout(caller.timeoutMs)]);
+      for await (const changes of pastChanges(caller, { key, ...span, signal: ending })) {
+        for (const { revision } of changes) yield revision;
+      }
+    },
+  };
+}
+
+function withAdviceToDivide(error: QuorateError, body: object): QuorateError {
+  if (isLongTxn(body) && TOO_LONG.test(error.message)) {
+    const limit = `this node's release takes at most ${BATCH_CHANGES_MAX} changes at once`;
+    return withMessage(error, `${limit}, so nothing was changed: upgrade it, or add --no-atomic`);
+  }
+  // With any other transient error, a transaction can have run out of time.
+  if (!isTransient(error) || error.code === "UNREACHABLE") return error;
+  return withMessage(error, `${error.message}; ${SLOW_LINK_ADVICE}`);
+}

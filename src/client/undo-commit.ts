@@ -1,0 +1,150 @@
+/**
+ * Sends the transaction of some steps, and finds out what happened if its outcome is unknown.
+ *
+ * A long transaction has no idempotency key, and the console never sends one. But the transaction
+ * has a condition on each key that it writes, so a second copy fails once the first is applied. If
+ * a copy was applied, the history has a revision that has made exactly these changes.
+ */
+import { isLongTxn } from "./txn-limits.ts";
+import { type Failure, type Send, statesAt, type Step } from "./undo.ts";
+import { keyFieldsOf, type Transaction, transactionOf } from "./undo-transactions.ts";
+
+/** What writing steps needs from a cluster. */
+export interface Writing {
+  readonly send: Send;
+  /** The revision at which the steps were compared with the keys. */
+  readonly comparedAt: number;
+  /**
+   * Yields the revisions that have changed a key, after `since` and up to `until`. Throws if the
+   * history lacks some of them.
+   */
+  readonly revisionsOf: (
+    key: string,
+    span: { readonly since: number; readonly until: number },
+  ) => AsyncIterable<number>;
+}
+
+interface TxnJson {
+  readonly succeeded: boolean;
+  readonly revision: number;
+}
+
+export const TOO_LARGE = 413;
+const SENDS_MAX = 3;
+/** The wait after a node has refused a transaction for now. */
+const REFUSAL_PAUSE_MS = 500;
+
+/**
+ * Resolves to the revision of the write, or to null if a key has changed since the comparison. If
+ * it rejects and a copy may have been applied, the error has an unknown outcome.
+ */
+export async function commit(
+  writing: Writing,
+  steps: readonly Step[],
+  txn: Transaction = transactionOf(steps),
+): Promise<number | null> {
+  /** The error of a copy that may have been applied, or may yet be. */
+  let doubt: unknown = null;
+  for (let sends = 1; ; sends++) {
+    let failure: unknown = null;
+    try {
+      const { succeeded, revision } = (await writing.send("POST", "/v1/txn", txn)) as TxnJson;
+      if (succeeded) return revision;
+      if (doubt === null) return null;
+    } catch (error) {
+      failure = error;
+      if (isUnknown(error)) doubt = error;
+      else if (mayPassLater(txn, error)) await pause(REFUSAL_PAUSE_MS);
+      else if (doubt === null) throw error;
+    }
+    try {
+      const until = await awaitEarlierWrites(writing.send, steps);
+      const revision = doubt === null ? null : await findApplied(writing, steps, until);
+      if (revision !== null || failure === null) return revision;
+    } catch {
+      throw doubt ?? failure;
+    }
+    const mayRepeat = isUnknown(failure) || mayPassLater(txn, failure);
+    if (!mayRepeat || sends === SENDS_MAX) throw doubt ?? failure;
+  }
+}
+
+/** Whether a write may have been applied. A proxy does not forward a body that is too large. */
+export function isUnknown(error: unknown): boolean {
+  const { outcome, status } = error as Failure;
+  return outcome === "unknown" && status !== TOO_LARGE;
+}
+
+/** The client has repeated a short transaction already. */
+function mayPassLater(txn: Transaction, error: unknown): boolean {
+  return isLongTxn(txn) && (error as Failure).retryable === true;
+}
+
+function pause(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}
+
+/**
+ * Sends a transaction whose comparison always fails, and resolves to the cluster's revision. The
+ * server checks the permissions and sizes of the steps all the same, and may refuse them.
+ */
+export async function dryRun(send: Send, steps: readonly Step[]): Promise<number> {
+  const failing = steps.map((step) => ({ ...step, modRevision: Number.MAX_SAFE_INTEGER }));
+  return ((await send("POST", "/v1/txn", transactionOf(failing))) as TxnJson).revision;
+}
+
+/**
+ * A dry run passes through the log, so it waits for a copy that the members are still replicating.
+ * A read would miss that copy, and another one would fill the same links again.
+ */
+function awaitEarlierWrites(send: Send, steps: readonly Step[]): Promise<number> {
+  const deletes = steps.slice(0, 1).map((step): Step => ({ ...step, action: "delete" }));
+  return dryRun(send, deletes);
+}
+
+/** Resolves to the revision up to `until` that has applied the steps, or to null if none has. */
+async function findApplied(
+  { send, comparedAt, revisionsOf }: Writing,
+  steps: readonly Step[],
+  until: number,
+): Promise<number | null> {
+  // The transaction changes all its keys, so the history of any one has its revision. A watch takes
+  // only a name that is text.
+  const witness = steps.find(({ key }) => /^[ -~]+$/.test(key)) ?? steps[0];
+  if (witness === undefined || until === comparedAt) return null;
+  for await (const revision of revisionsOf(witness.key, { since: comparedAt, until })) {
+    if (await hasApplied(send, steps, revision)) return revision;
+    // Only the condition that a key is missing can hold again after a change.
+    if (witness.modRevision > 0) break;
+  }
+  return null;
+}
+
+async function hasApplied(send: Send, steps: readonly Step[], revision: number): Promise<boolean> {
+  for await (const [step, state] of withStates(send, steps, revision)) {
+    const isWritten = state?.modRevision === revision && state.value === step.value;
+    if (step.action === "delete" ? state !== null : !isWritten) return false;
+  }
+  const deletes = steps.filter(({ action }) => action === "delete");
+  for await (const [step, state] of withStates(send, deletes, revision - 1)) {
+    if (state?.modRevision !== step.modRevision) return false;
+  }
+  return true;
+}
+
+async function* withStates(send: Send, steps: readonly Step[], revision: number) {
+  const keys = steps.map(({ key }) => key);
+  const states = statesAt(send, keys, revision);
+  for (const step of steps) yield [step, (await states.next()).value ?? null] as const;
+}
+
+/** Resolves to the steps whose conditions do not hold now. */
+export async function changedSteps(send: Send, steps: readonly Step[]): Promise<readonly Step[]> {
+  const success = steps.map(({ key }) => ({ get: { ...keyFieldsOf(key), keys_only: true } }));
+  const { results } = (await send("POST", "/v1/txn", { success })) as {
+    readonly results: readonly { readonly get: { readonly items: { mod_revision: number }[] } }[];
+  };
+  return steps.filter(({ modRevision }, at) => {
+    return modRevision !== (results[at]?.get.items[0]?.mod_revision ?? 0);
+  });
+}
