@@ -249,7 +249,8 @@ export function stepOf(
   now: KeyState | null,
   rewritesEqual: boolean,
 ): Step | null {
-  const key = (old ?? now)?.key ?? "";
+  const key = (old ?? now)?.key;
+  if (key === undefined) return null;
   const hasLease = old !== null && now !== null && isSameLease(old.lease, now.lease);
   const isExpired = !hasLease && old?.lease?.hasEnded === true && ttlLeftMs(old.lease) === null;
   // A key that has moved from an ended lease to another one counts as unchanged.

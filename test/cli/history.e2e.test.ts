@@ -78,7 +78,7 @@ test("a backup has the changes that the cluster has compacted", async () => {
 test("a prefix delete prints the command that undoes it", async () => {
   const { revision } = await client.put("d/1", "v");
   const { stdout } = await table("del", "--prefix", "d/");
-  expect(stdout).toContain(`To undo it: quorate undo d/ --to ${revision}\n`);
+  expect(stdout).toContain(`To undo it: quorate undo d/ --change ${revision + 1}\n`);
 });
 
 test("an error shows its times in the local zone", async () => {
@@ -121,7 +121,7 @@ test("an undo that cannot fit a quota says so in its preview, and writes nothing
 test("an undo says how many keys of locks it has left alone", async () => {
   const { revision } = await client.put("other", "v");
   await client.withLock("deploy", { ttlMs: 600_000 }, async () => {
-    const { stdout } = await table("undo", "", "--to", String(revision), "--yes");
+    const { stdout } = await table("undo", "--all-keys", "--to", String(revision), "--yes");
     expect(stdout).toContain("1 skipped key belongs to locks or elections.");
   });
 });
@@ -147,8 +147,37 @@ test("tables show the bytes of binary keys, and JSON marks their base64", async 
   await call(`${cli.endpoints}/v1/txn`, { method: "POST", body: { success } });
   expect((await table("list", "bin/")).stdout).toContain("bin/\\xff1");
   await client.deletePrefix("bin/");
+  await call(`${cli.endpoints}/v1/txn`, { method: "POST", body: { success: success.slice(0, 1) } });
   const { stdout } = await table("history", "--prefix", "bin/");
   expect(stdout).toContain("bin/\\xff1  v");
   expect(stdout).toContain("6 keys, from bin/\\xff1 to bin/\\xff6");
   expect((await history("--prefix", "bin/"))[0]).toMatchObject(success[0].put);
+});
+
+test("a large write is one row too, even if it alternates with deletes", async () => {
+  const put = (key: string) => ({ put: { key: `rows/${key}`, value: "v" } });
+  const names = ["1", "2", "3", "4", "5", "6"];
+  await client.txn({ success: names.map((name) => put(`old/${name}`)) });
+  const moves = names.flatMap((name) => [
+    put(`new/${name}`),
+    { delete: { key: `rows/old/${name}` } },
+  ]);
+  await client.txn({ success: moves });
+  await client.txn({ success: [...names.map(put), { delete: { key: "rows/new/1" } }] });
+  await client.txn({ success: [put("a"), { delete: { key: "rows/1" } }, put("b")] });
+  const { stdout } = await table("history", "--prefix", "rows/");
+  const rows = stdout
+    .trimEnd()
+    .split("\n")
+    .map((line) => line.split(/ +/).slice(2).join(" "));
+  expect(rows).toEqual([
+    "put 6 keys, from rows/old/1 to rows/old/6",
+    "put 6 keys, from rows/new/1 to rows/new/6",
+    "delete 6 keys, from rows/old/1 to rows/old/6",
+    "put 6 keys, from rows/1 to rows/6",
+    "delete rows/new/1",
+    "put rows/a v",
+    "delete rows/1",
+    "put rows/b v",
+  ]);
 });

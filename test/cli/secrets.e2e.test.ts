@@ -148,7 +148,7 @@ test("the printed undo names the endpoint's user, and asks for the password", as
   const { revision } = printed(await cli.call(["put", "again/a", "1", ...login]));
   const { undo } = printed(await cli.call(["del", "--prefix", "again/", ...login]));
   expect(undo).toBe(
-    `quorate undo again/ --to ${Number(revision)} --endpoints ${cli.endpoints} --user root`,
+    `quorate undo again/ --change ${Number(revision) + 1} --endpoints ${cli.endpoints} --user root`,
   );
   const undone = await quorate([...undo.split(" ").slice(1), "--yes"], { input: `${SECRET}\n` });
   expect(printed(undone)).toMatchObject({ created: 1 });

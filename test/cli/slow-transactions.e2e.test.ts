@@ -94,7 +94,8 @@ test.each([
     const { code, stderr } = await cli.call([...undo, ...flags, ...more, "--timeout", "6s"]);
     expect(code).toBe(4);
     expect(stderr.includes("--no-atomic")).toBe(isNamed);
-    expect(transactions).toHaveLength(1);
+    // The other transactions only wait for the first, and have one operation.
+    expect(transactions.filter(({ operations }) => operations > 1)).toHaveLength(1);
   },
 );
 

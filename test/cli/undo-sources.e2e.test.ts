@@ -29,7 +29,16 @@ test("undo --from loads an etcd snapshot into an etcd-mode node, and is reversib
   const client = clientOf({ endpoints: [url] });
   await until("the node is ready", async () => (await client.count().catch(() => null)) === 0);
   const undo = async (...args: string[]) => {
-    const result = await inProcess(["undo", "", "--yes", "--timeout", "60s", "-e", url, ...args]);
+    const result = await inProcess([
+      "undo",
+      "--all-keys",
+      "--yes",
+      "--timeout",
+      "60s",
+      "-e",
+      url,
+      ...args,
+    ]);
     expect(result.code, result.stderr).toBe(0);
     return JSON.parse(result.stdout.trim().split("\n").at(-1));
   };
@@ -44,7 +53,7 @@ test("undo --from loads an etcd snapshot into an etcd-mode node, and is reversib
   expect(await undo("--from", file)).toMatchObject({ ...unchanged, to_time: null });
   const { stdout } = await inProcess([
     "undo",
-    "",
+    "--all-keys",
     "--from",
     file,
     "--dry-run",

@@ -130,14 +130,18 @@ test.each([
 });
 
 test.each([
-  [[""], true],
-  [["all/", "--prefix", ""], true],
-  [["all/"], false],
-])("the question of undo %j says that it covers all keys: %s", async (prefixes, isAll) => {
+  [[""]],
+  [["all/", ""]],
+  [["all/", "--prefix", ""]],
+  [["all/", "--all-keys"]],
+  [["--exact", "all/1", "--all-keys"]],
+  [[]],
+])("undo %j is a usage error, which names --all-keys", async (selection) => {
   const to = await revision();
   await client.put("all/1", to);
-  const { stderr } = await cli.call(["undo", ...prefixes, "--to", to], { answer: async () => "n" });
-  expect(stderr.includes("selects all keys. Continue?")).toBe(isAll);
+  const { code, stderr } = await cli.call(["undo", ...selection, "--to", to, "--yes"]);
+  expect([code, stderr]).toEqual([2, expect.stringContaining("--all-keys")]);
+  expect((await client.get("all/1")).value).toBe(to);
 });
 
 test("a compaction or write during the confirmation prompt does not break an undo", async () => {
@@ -248,7 +252,9 @@ test("undo requires read and write permission on the prefix", async () => {
   await call("/v1/auth", { enabled: true });
   const as = async (user: string, prefix = "p/") =>
     (await own.call(["undo", prefix, "--to", "2", "--yes", "-u", `${user}:p`])).code;
-  expect([await as("read"), await as("write"), await as("readwrite", "")]).toEqual([3, 3, 3]);
+  expect([await as("read"), await as("write"), await as("readwrite", "--all-keys")]).toEqual([
+    3, 3, 3,
+  ]);
   const value = async () => (await own.call(["get", "p/1", "--raw", "-u", "read:p"])).stdout;
   expect(await value()).toBe("wrong");
   expect([await as("readwrite"), await value()]).toEqual([0, "good"]);

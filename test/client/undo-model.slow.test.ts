@@ -4,8 +4,9 @@
  * nothing. Its revert must restore the later state, and no lock may change hands.
  */
 import { expect, onTestFinished, test } from "vitest";
-import { applySteps, keysAt, stepsBetween } from "../../src/client/undo.ts";
+import { keysAt, stepsBetween } from "../../src/client/undo.ts";
 import { quotaProblem } from "../../src/client/undo-quotas.ts";
+import { applySteps } from "../../src/client/undo-writes.ts";
 import { encodeCommand } from "../../src/core/kv/commands/command.ts";
 import { Prng } from "../../src/lib/random.ts";
 import { Site } from "../http/site.ts";
@@ -116,7 +117,7 @@ class World {
       steps.push(...(await Array.fromAsync(stepsBetween(at(revision), at(this.store.revision)))));
     }
     const problem = await quotaProblem(this.send, TARGETS, steps);
-    if (problem === null) await Array.fromAsync(applySteps(this.send, () => steps));
+    if (problem === null) await Array.fromAsync(applySteps({ send: this.send }, () => steps));
     return problem;
   }
 }

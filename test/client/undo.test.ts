@@ -1,14 +1,9 @@
 /** The steps of an undo, against a real node, while other clients interfere. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import {
-  applySteps,
-  bytesWrittenBy,
-  exceedsBatch,
-  keysAt,
-  stepsBetween,
-  transactionOf,
-} from "../../src/client/undo.ts";
-import { TXN_LENGTH_MAX } from "../../src/core/kv/commands/operation.ts";
+import { keysAt, stepsBetween } from "../../src/client/undo.ts";
+import { exceedsBatch, transactionOf } from "../../src/client/undo-transactions.ts";
+import { applySteps } from "../../src/client/undo-writes.ts";
+import { LONG_TXN_LENGTH_MAX } from "../../src/core/kv/commands/operation.ts";
 import { JSON_BODY_BYTES_MAX } from "../../src/http/limits.ts";
 import { Prng } from "../../src/lib/random.ts";
 import { Site } from "../http/site.ts";
@@ -42,7 +37,7 @@ function plan(prefix: string, revision: number) {
 }
 
 async function apply(steps) {
-  const outcomes = await Array.fromAsync(applySteps(send, () => steps));
+  const outcomes = await Array.fromAsync(applySteps({ send }, () => steps));
   return outcomes.map(({ step, result }) => `${step.key} ${result}`);
 }
 
@@ -91,7 +86,9 @@ test("keys modified after planning are skipped and reported, and the rest restor
   await put("c/new", "wrong");
   const steps = await plan("c/", good);
   for (const key of ["c/150", "c/2", "c/new"]) await put(key, "newer");
+  const before = now();
   const outcomes = await apply(steps);
+  expect(now()).toBe(before + 1);
   const notDone = outcomes.filter((line) => !line.endsWith("done"));
   expect(notDone.toSorted()).toEqual(["c/150 changed", "c/2 changed", "c/new changed"]);
   const newer = (await contents("c/")).filter(({ key, value }) => key !== value);
@@ -99,13 +96,14 @@ test("keys modified after planning are skipped and reported, and the rest restor
   expect(await contents("c/")).toHaveLength(201);
 });
 
-test("after a lost response, the next run writes only what remains", async () => {
+test("after a failure between two batches, the next run writes only what remains", async () => {
   await fill("i/", 1_100);
   const good = now();
   await send("DELETE", "/v1/kv?prefix=i/");
   const lossy = (...request) => send(...request).then(() => Promise.reject(new Error("lost")));
   const steps = await plan("i/", good);
-  await expect(Array.fromAsync(applySteps(lossy, () => steps))).rejects.toThrow("lost");
+  const outcomes = applySteps({ send: lossy }, () => steps, { isAtomic: false });
+  await expect(Array.fromAsync(outcomes)).rejects.toThrow("lost");
   expect(await apply(await plan("i/", good))).toHaveLength(1_100 - 128);
   expect(await contents("i/")).toEqual(await contents("i/", good));
 });
@@ -125,8 +123,10 @@ test("undo reattaches keys to live leases, and skips keys whose lease has ended"
   await put("l/plain", "v", { ttl: 600 });
   const steps = await plan("l/", good);
   await send("DELETE", "/v1/leases/3");
+  const before = now();
   const skipped = (await apply(steps)).filter((line) => !line.endsWith("done")).toSorted();
   expect(skipped).toEqual(["before", "during"].map((n) => `l/${n} lease_ended`));
+  expect(now()).toBe(before + 1);
   expect(await contents("l/")).toEqual([
     { key: "l/alive", value: "v", lease: ids.alive },
     { key: "l/plain", value: "v", lease: null },
@@ -165,10 +165,13 @@ test("the quotas on a key or prefix are those that can refuse a write to it", as
 test("a value above the node's limit is reported, and does not stop the others", async () => {
   const step = { action: "create", modRevision: 0, lease: null, bytes: 1, currentBytes: 0 };
   const steps = [
+    { ...step, key: "t/first", value: "x" },
     { ...step, key: "t/large", value: "x".repeat(1024 * 1024 + 1) },
-    { ...step, key: "t/small", value: "x" },
+    { ...step, key: "t/last", value: "x" },
   ];
-  expect(await apply(steps)).toEqual(["t/large too_large", "t/small done"]);
+  const before = now();
+  expect(await apply(steps)).toEqual(["t/large too_large", "t/first done", "t/last done"]);
+  expect(now()).toBe(before + 1);
 });
 
 const creations = (prefix: string, count: number, bytes: number) =>
@@ -184,16 +187,18 @@ async function transactionLengths(steps, bodyBytesMax = Number.POSITIVE_INFINITY
     if (JSON.stringify(body).length > bodyBytesMax) {
       throw Object.assign(new Error("too large"), { status: 413 });
     }
-    lengths.push(body.success.length);
-    return { succeeded: true };
+    const isDryRun = body.compare[0].mod_revision > 0;
+    if (!isDryRun) lengths.push(body.success.length);
+    return { succeeded: !isDryRun, revision: lengths.length };
   };
-  await Array.fromAsync(applySteps(accept, () => steps));
+  await Array.fromAsync(applySteps({ send: accept }, () => steps));
   return lengths;
 }
 
 test("steps are one transaction up to the node's limits, and small ones beyond", async () => {
-  expect(await transactionLengths(creations("k", TXN_LENGTH_MAX, 40_000))).toEqual([128]);
-  expect(await transactionLengths(creations("k", TXN_LENGTH_MAX + 1, 1))).toEqual([128, 1]);
+  expect(await transactionLengths(creations("k", LONG_TXN_LENGTH_MAX, 400))).toEqual([10_000]);
+  const batches = await transactionLengths(creations("k", LONG_TXN_LENGTH_MAX + 1, 1));
+  expect(batches).toEqual([...Array(78).fill(128), 17]);
   expect(await transactionLengths(creations("k", 30, 500_000))).toEqual(Array(15).fill(2));
   const steps = creations("b/", 7, 890_000);
   const spareBytes = JSON_BODY_BYTES_MAX - JSON.stringify(transactionOf(steps)).length;
@@ -211,14 +216,13 @@ test.each([0, 1, 2, 3])("a transaction with %i bytes beyond a batch is measured"
   // Each key has two bytes.
   const steps = [...creations("a", 1, half - 2), ...creations("b", 1, half - 2 + extra)];
   const body = transactionOf(steps) as object;
-  expect(bytesWrittenBy(body)).toBe(2 * half + extra);
   expect(exceedsBatch(body)).toBe(extra > 0);
 });
 
 test("a skipped key does not count towards the transaction", async () => {
-  const [first, ...others] = creations("k", TXN_LENGTH_MAX + 1, 40_000);
+  const [first, ...others] = creations("k", LONG_TXN_LENGTH_MAX + 1, 1);
   const skipped = { ...first, action: "skip", reason: "lock" };
-  expect(await transactionLengths([skipped, ...others])).toEqual([128]);
+  expect(await transactionLengths([skipped, ...others])).toEqual([10_000]);
 });
 
 test("a transaction that a proxy refuses as too large is divided", async () => {
@@ -226,7 +230,7 @@ test("a transaction that a proxy refuses as too large is divided", async () => {
 });
 
 test("the undo module is served to the console as plain JavaScript", async () => {
-  const { text } = await started.site.send("/ui/undo.js");
+  const { text } = await started.site.send("/ui/undo-writes.js");
   const served = await import(`data:text/javascript,${encodeURIComponent(text)}`);
   expect(served.applySteps).toBeTypeOf("function");
   expect(text).not.toMatch(/^import /m);

@@ -5,7 +5,16 @@ import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { until } from "../../support/until.ts";
 import { CliFixture } from "../fixture.ts";
 import { printed } from "../run.ts";
-import { keysOf, post, putLock, revisionOf, setKeys, skippedIn, writeFiles } from "./files.ts";
+import {
+  jsonLines,
+  keysOf,
+  post,
+  putLock,
+  revisionOf,
+  setKeys,
+  skippedIn,
+  writeFiles,
+} from "./files.ts";
 
 let cli: CliFixture;
 beforeAll(async () => {
@@ -43,7 +52,7 @@ test("the differences are written in one revision, byte for byte", async () => {
     updated: 1,
     revision: before + 1,
     previous_revision: before,
-    undo: `quorate undo ${to} --to ${before}`,
+    undo: `quorate undo ${to} --change ${before + 1}`,
   });
   expect(await both()).toEqual([source, { ...source, stale: "1" }]);
   expect(printed(await copy("--delete"))).toMatchObject({ updated: 0, deleted: 1 });
@@ -62,7 +71,7 @@ test("the raw output is the revision that undoes a move, even beside a lock", as
 });
 
 test("--exit-code reports differences, even if they exceed one transaction", async () => {
-  const { from, to, copy } = await prefixes(many(128), { extra: "old" });
+  const { from, to, copy } = await prefixes(many(10_000), { extra: "old" });
   const compare = (...more: string[]) => copy("--dry-run", "--exit-code", ...more);
   const { code, stdout } = await compare("--delete", "--diff");
   expect([code, stdout]).toEqual([1, expect.stringContaining("\n-old\n")]);
@@ -71,6 +80,54 @@ test("--exit-code reports differences, even if they exceed one transaction", asy
   expect((await piped.ended).code).toBe(1);
   expect([(await copy("--exit-code")).code, (await copy()).code]).toEqual([2, 0]);
   expect([(await compare()).code, (await compare("--delete")).code]).toEqual([0, 1]);
+});
+
+test("--revision copies the state that a preview has named onto the current target", async () => {
+  const { from, to, copy, both } = await prefixes({ a: "1", gone: "1" }, { a: "0" });
+  const { source_revision: reviewed } = jsonLines((await copy("--dry-run")).stdout).at(-1);
+  const { stdout } = await copy("--dry-run", "-o", "table");
+  expect(stdout).toContain(`To copy ${from} at revision ${reviewed} to ${to}:`);
+  await setKeys(cli, from, { a: "unreviewed", gone: null, more: "unreviewed" });
+  await setKeys(cli, to, { a: "edited", extra: "1" });
+  const result = printed(await copy("--revision", `${reviewed}`, "--delete"));
+  expect(result).toMatchObject({ created: 1, updated: 1, deleted: 1, source_revision: reviewed });
+  expect((await both())[1]).toEqual({ a: "1", gone: "1" });
+});
+
+test("the raw preview has no column for the revision", async () => {
+  const { to, copy } = await prefixes({ a: "1" }, { a: "1" });
+  expect((await copy("--dry-run", "-o", "raw")).stdout).toBe(`${to}\t0\t0\t0\t0\ttrue\n`);
+});
+
+test.for(["2", null])("a move of a revision refuses a source that is now %j", async (value) => {
+  const { from, before, copy } = await prefixes({ ...many(200), z: "1" });
+  const changed = await setKeys(cli, from, { z: value });
+  const { code, stderr } = await copy("--move", "--revision", `${before}`, "--no-atomic");
+  expect([code, await revisionOf(cli)]).toEqual([1, changed]);
+  expect(stderr).toContain(`${from}z has changed since revision ${before}`);
+});
+
+test("a revision that the cluster does not have is refused", async () => {
+  const { before, copy } = await prefixes({ a: "1" });
+  const { code } = await copy("--revision", `${before + 1}`);
+  expect([code, await revisionOf(cli)]).toEqual([3, before]);
+});
+
+test("a copy stops reading once it cannot fit, and needs little memory without a limit", async () => {
+  const { from, to, copy } = await prefixes({});
+  const value = "v".repeat(1_000_000);
+  for (let at = 0; at < 100; at++) await setKeys(cli, from, { [at]: value });
+  let pages = 0;
+  const { url } = await faultyLink(cli.endpoints, (request) => {
+    if (request.url.startsWith("/v1/kv?")) pages++;
+  });
+  const { code, stderr } = await copy("-e", url);
+  expect([code, stderr]).toEqual([3, expect.stringContaining("add --no-atomic")]);
+  expect(pages).toBeLessThan(10);
+  const env = { NODE_OPTIONS: "--max-old-space-size=80" };
+  const { stdout } = await cli.run(["copy", from, to, "--yes", "--no-atomic"], { env });
+  expect(JSON.parse(stdout)).toMatchObject({ created: 100 });
+  for (const prefix of [from, to]) await cli.call(["del", "--prefix", prefix]);
 });
 
 test("push has --exit-code too, and its raw output has seven columns", async () => {
@@ -172,20 +229,24 @@ test("a move keeps a key that is added meanwhile, and survives a compaction", as
   expect(await both()).toEqual([{ late: "1" }, { a: "1" }]);
 });
 
-test("a move of 64 keys is one transaction, and 65 need --no-atomic", async () => {
-  const small = await prefixes(many(64));
+test("a move of 5,000 keys is one transaction, and 5,001 need --no-atomic", async () => {
+  const small = await prefixes(many(5_000));
   expect(printed(await small.copy("--move"))).toMatchObject({ revision: small.before + 1 });
-  const { before, copy, both } = await prefixes(many(65));
+  const { before, copy, both } = await prefixes(many(5_001));
   expect([(await copy("--move")).code, await revisionOf(cli)]).toEqual([3, before]);
-  expect(printed(await copy("--move", "--no-atomic"))).toMatchObject({ previous_revision: before });
-  expect(await both()).toEqual([{}, many(65)]);
+  const { stdout } = await copy("--move", "--no-atomic");
+  expect(JSON.parse(stdout)).toMatchObject({ previous_revision: before, revision: before + 79 });
+  expect(await both()).toEqual([{}, many(5_001)]);
 });
 
 test("a move that stops halfway leaves each key in exactly one prefix", async () => {
   const { from, to, copyAfter, both } = await prefixes(many(100));
   const change = () => setKeys(cli, from, { k99: "2" });
   const { code, stderr } = await copyAfter(change, "--move", "--no-atomic");
-  expect([code, stderr]).toEqual([6, expect.stringContaining(`quorate undo ${from} ${to} --to`)]);
+  expect([code, stderr]).toEqual([
+    6,
+    expect.stringContaining(`quorate undo ${from} ${to} --change`),
+  ]);
   const [source, target] = await both();
   expect([Object.keys(source).length, Object.keys(target).length]).toEqual([36, 64]);
   expect({ ...source, ...target }).toEqual({ ...many(100), k99: "2" });
@@ -224,7 +285,7 @@ test.for([10, 100])("a full quota refuses a copy of %i keys, but not a move", as
   const { copy, both } = await prefixes(many(count));
   await cli.call(["quota", "set", `p${pairs}/`, "--keys", `${count}`]);
   expect(await copy()).toMatchObject({ code: 3, stderr: expect.stringContaining("its quota is") });
-  printed(await copy("--move", "--no-atomic"));
+  expect((await copy("--move", "--no-atomic")).code).toBe(0);
   expect(await both()).toEqual([{}, many(count)]);
 });
 

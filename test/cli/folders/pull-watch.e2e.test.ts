@@ -56,6 +56,18 @@ test("changes and deletes arrive, but locks and equal values run nothing", async
   expect((await command.ended).code).toBe(143);
 });
 
+test("the program gets the revision of its files, with and without --watch", async () => {
+  const first = await setKeys(cli, "r/", { a: "1" });
+  const second = await setKeys(cli, "r/", { a: "2" });
+  const folder = temporaryFolder();
+  const program = ["--", "sh", "-c", 'echo "at $QUORATE_REVISION: $(cat "$0/a")"', folder];
+  const { stdout } = await cli.run(["pull", "r/", folder, "--revision", `${first}`, ...program]);
+  expect(stdout).toContain(`at ${first}: 1\n`);
+  const command = cli.start(["pull", "r/", folder, "--watch", ...program]);
+  await command.printed(`at ${second}: 2\n`);
+  await command.printed(`at ${await setKeys(cli, "r/", { a: "3" })}: 3\n`);
+});
+
 test("only a round that would delete waits, so files outlast a change in steps", async () => {
   await setKeys(cli, "s/", { a: "1", b: "1", c: "1" });
   const folder = temporaryFolder();

@@ -30,7 +30,7 @@ test("only differences are written, in one revision", async () => {
     deleted: 1,
     skipped: 0,
     revision: before + 1,
-    undo: `quorate undo diff/ --to ${before}`,
+    undo: `quorate undo diff/ --change ${before + 1}`,
     previous_revision: before,
   });
   expect(await keysOf(cli, "diff/")).toEqual({ same: "1", edited: "new", "sub/added": "\xff\r\n" });
@@ -62,7 +62,8 @@ test("the undo keeps a write to another key that came before the push's own", as
     return "y";
   };
   const { stdout } = await cli.call(["push", folderOf({ a: "1" }), "late/"], { answer });
-  expect(JSON.parse(stdout).undo).toBe(`quorate undo late/ --to ${theirs}`);
+  expect(JSON.parse(stdout).undo).toBe(`quorate undo late/ --change ${theirs + 1}`);
+  expect(JSON.parse(stdout).previous_revision).toBe(theirs);
 });
 
 test("--delete spares reserved and excluded names, locks, and the key of a folder", async () => {
@@ -205,8 +206,8 @@ test("a folder that is missing or has no files deletes nothing", async () => {
 });
 
 test.for<[string, Files, boolean]>([
-  ["128 changes", many(128, "1"), true],
-  ["129 changes", many(129, "1"), false],
+  ["10,000 changes", many(10_000, "1"), true],
+  ["10,001 changes", many(10_001, "1"), false],
   ["5.9 MiB", many(6, "x".repeat(1_030_000)), true],
   ["6 MiB", many(6, "x".repeat(1024 * 1024)), false],
 ])("%s are one transaction or need --no-atomic", async ([name, files, fits]) => {
@@ -218,7 +219,7 @@ test.for<[string, Files, boolean]>([
 });
 
 test.for<[string, Files]>([
-  ["128 small files", many(128, "1")],
+  ["1,200 small files", many(1_200, "1")],
   ["3 MB", many(5, "x".repeat(600_000))],
   ["128 files of 5.9 MiB", many(128, "x".repeat(48_300))],
 ])("one transaction undoes what one has pushed: %s", async ([name, files]) => {
@@ -235,6 +236,16 @@ test.for<[string, Files]>([
   }
 });
 
+test("--no-atomic writes batches of 128, and its undo says that it reverts later writes", async () => {
+  const before = await revisionOf(cli);
+  const { stdout } = await push(folderOf(many(300, "1")), "batches/", "--no-atomic", "-o", "table");
+  expect(await revisionOf(cli)).toBe(before + 3);
+  expect(stdout).toContain(`To undo it: quorate undo batches/ --to ${before}\n`);
+  expect(stdout).toContain("also reverts later writes");
+  const { stderr } = await push(folderOf(many(300, "2")), "batches/", "--no-atomic");
+  expect(stderr).toContain("also reverts later writes");
+});
+
 test("--no-atomic deletes last, and prints the undo if it stops halfway", async () => {
   await setKeys(cli, "half/", { "a-stale": "1", z: "old" });
   let before = 0;
@@ -246,7 +257,7 @@ test("--no-atomic deletes last, and prints the undo if it stops halfway", async 
   const { code, stderr } = await cli.call([...args, "--no-atomic"], { answer });
   expect(code).toBe(6);
   expect(stderr).toContain(
-    `after 128 keys: run it again, or undo it: quorate undo half/ --to ${before}`,
+    `after 128 keys: run it again, or undo it: quorate undo half/ --change ${before + 1}`,
   );
   expect(await keysOf(cli, "half/")).toMatchObject({ "a-stale": "theirs", z: "new" });
 });

@@ -97,8 +97,8 @@ test("a push and a pull reproduce the files, and the undo restores the keys", as
       expect(hasChildren || isSpared(name) || name.includes("\xff"), name).toBe(true);
     }
 
-    const [, revision] = /^quorate undo 'run \d+\/' --to (\d+)$/.exec(String(undo)) ?? [];
-    expect((await cli.call(["undo", prefix, "--to", revision, "--yes"])).code).toBe(0);
+    const [, revision] = /^quorate undo 'run \d+\/' --change (\d+)$/.exec(String(undo)) ?? [];
+    expect((await cli.call(["undo", prefix, "--change", revision, "--yes"])).code).toBe(0);
     expect(await keysOf(cli, prefix)).toEqual({ ...given.keys });
   });
   await fc.assert(property, { seed: 1, numRuns: sized(50, 300) });
@@ -132,16 +132,16 @@ test("wherever two pulls overlap, one that reports success has every file", asyn
 test("a watcher keeps every file through undos, and beside a second pull", async () => {
   const [prefix, folder] = ["watched/", temporaryFolder()];
   const args = ["pull", prefix, folder, "--delete"];
-  // An undo of this many keys takes several steps.
+  // With --no-atomic, an undo of this many keys takes several steps.
   const many = numbered(150);
   const push = async (source: object, ...flags: string[]) => {
     const from = writeFiles(temporaryFolder(), { ...source, ...many });
-    printed(
-      await cli.call(["push", from, prefix, "--delete", "--exclude=mark", "--yes", ...flags]),
-    );
+    const options = ["--delete", "--exclude=mark", "--yes", ...flags];
+    expect(await cli.call(["push", from, prefix, ...options])).toMatchObject({ code: 0 });
   };
   const undo = async (revision: number) => {
-    printed(await cli.call(["undo", prefix, "--to", String(revision), "--yes"]));
+    const options = ["--to", String(revision), "--yes", "--no-atomic"];
+    expect(await cli.call(["undo", prefix, ...options])).toMatchObject({ code: 0 });
   };
   const catchUp = async () => {
     await setKeys(cli, prefix, { mark: String(await revisionOf(cli)) });
