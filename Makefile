@@ -193,7 +193,7 @@ power: $(stamp) ## Simulate power failures on real file systems: make power CYCL
 
 ##@ Benchmarks
 
-benchmarks = main etcd commands protected scaling archive location usage wear capacity
+benchmarks = main etcd commands protected transactions scaling archive location usage wear capacity
 # Only the command line sets NAME, because some systems have such an environment variable.
 bench: NAME = main
 bench: $(stamp) ## Benchmark three nodes, or run a benchmark of docs/BENCHMARKS.md: make bench NAME=etcd
