@@ -170,7 +170,7 @@ test("a program gets the exact values as variables, and does not start without o
   expect(await shell.type(command)).toEqual({ code: 0, output });
 });
 
-test("a configuration is previewed, promoted and rolled back", async () => {
+test.skipIf(!hasJq)("the reviewed state is promoted, and rolled back alone", async () => {
   const [preview, promote, rollBack] = commandsOf("Promote and roll back a configuration");
   await using shell = openShell();
   const earlier = { "prod/color": "blue", "prod/old": "x" };
@@ -178,11 +178,13 @@ test("a configuration is previewed, promoted and rolled back", async () => {
   await client.put("staging/color", "green");
   expect((await shell.type(preview)).output).toContain("-blue\n+green");
   expect(await valuesOf("prod/")).toEqual(earlier);
+  await client.put("staging/color", "unreviewed");
   await shell.type(promote);
   expect(await valuesOf("prod/")).toEqual({ "prod/color": "green" });
+  await client.put("prod/later", "theirs");
   // This shell has no terminal at which to confirm.
   await shell.type(`${rollBack} --yes`);
-  expect(await valuesOf("prod/")).toEqual(earlier);
+  expect(await valuesOf("prod/")).toEqual({ ...earlier, "prod/later": "theirs" });
 });
 
 test.skipIf(!hasJq)("the audit log names the client of a put, and of a prefix delete", async () => {
