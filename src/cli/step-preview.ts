@@ -61,8 +61,8 @@ export async function preview(
 }
 
 /**
- * Shows the plan and asks for confirmation, or with `--yes` prints only the requested diffs. Rejects
- * with CommandError if the user declines, or if the plan's check fails.
+ * Shows the plan and asks for confirmation, or with `--yes` prints only the requested diffs.
+ * Rejects with CommandError if the user declines, or if the plan's check fails.
  */
 export async function approve(
   plan: Plan,

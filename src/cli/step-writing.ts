@@ -66,8 +66,8 @@ export function writingOf(connection: Connection, options: WritingOptions): Writ
       const key = byteStringToText(bytes);
       if (textToByteString(key) !== bytes) throw new Error("a binary key cannot be watched");
       // A watch would wait for the end of an outage.
-      const ending = AbortSignal.any([signal, AbortSignal.timeout(caller.timeoutMs)]);
-      for await (const changes of pastChanges(caller, { key, ...span, signal: ending })) {
+      const signals = [signal, AbortSignal.timeout(caller.timeoutMs)];
+      for await (const changes of pastChanges(caller, { key, ...span, signals })) {
         for (const { revision } of changes) yield revision;
       }
     },

@@ -207,7 +207,7 @@ export async function* stepsOfChange(
   }
 }
 
-/** Yields the states that each key has in several ordered streams. Null stands for a missing key. */
+/** Yields the states of each key in several ordered streams. Null stands for a missing key. */
 export async function* joined(
   streams: readonly KeyStates[],
 ): AsyncGenerator<readonly (KeyState | null)[], void, void> {

@@ -40,11 +40,13 @@ test("key commands and status print text at a terminal", async () => {
   );
   expect(await shown("list", "", "--delimiter", "/", "--keys-only")).toBe("KEY\nt/\n");
   expect(await shown("del", "t/a")).toBe(
-    `t/a is deleted: revision ${next + 3}\nTo undo it: quorate undo --exact t/a --change ${next + 3}\n`,
+    `t/a is deleted: revision ${next + 3}\n` +
+      `To undo it: quorate undo --exact t/a --change ${next + 3}\n`,
   );
   expect(await shown("del", "t/a")).toBe("there was no key t/a\n");
   expect(await shown("del", "--all", "--yes")).toBe(
-    `2 keys deleted: revision ${next + 4}\nTo undo it: quorate undo --all-keys --change ${next + 4}\n`,
+    `2 keys deleted: revision ${next + 4}\n` +
+      `To undo it: quorate undo --all-keys --change ${next + 4}\n`,
   );
   const empty = await fixture.call(["list"], { terminal: true });
   expect(empty).toMatchObject({ stdout: "", stderr: "quorate: there are no keys\n" });

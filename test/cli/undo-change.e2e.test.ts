@@ -26,7 +26,7 @@ const undo = (prefix: string, change: number, ...more: string[]) =>
 /** Runs a command that another one has printed. */
 const runPrinted = (command) => cli.call([...command.split(" ").slice(1), "--yes"]);
 
-test.for([
+test.for<[string, (prefix: string) => string[]]>([
   ["del", (prefix) => ["del", `${prefix}a`]],
   ["del-prefix", (prefix) => ["del", "--prefix", `${prefix}a`]],
   ["push", (prefix) => ["push", writeFiles(temporaryFolder(), { a: "bad" }), prefix, "--yes"]],

@@ -129,9 +129,7 @@ describe.for(["push", "copy", "undo"])("%s", (name) => {
 
   test("a colleague's write to the same keys is not taken for its own", async () => {
     const { prefix, before, run } = await prepare();
-    const { code, keys } = await run([
-      async () => void (await setKeys(cli, prefix, many("theirs"))),
-    ]);
+    const { code, keys } = await run([() => setKeys(cli, prefix, many("theirs"))]);
     expect([code, keys]).toEqual([name === "undo" ? 6 : 1, many("theirs")]);
     expect(await revisionOf(cli)).toBe(before + 1);
   });

@@ -80,7 +80,7 @@ test.each([1, 2])("an undo takes back one change, and nothing else: seed %i", as
   const world = new World(site, node.store, new Prng(`undo change ${seed}`));
   for (const id of LEASES) await world.send("POST", "/v1/leases", { id, ttl: 100_000 });
   const seen = { restored: 0, kept: 0, done: 0 };
-  for (let round = 0; round < sized(40, 1_000); round++) {
+  for (let round = 0; round < sized(80, 1_000); round++) {
     do await world.change();
     while (world.changes.length === 0 || world.random.below(2) === 0);
     const { revision, keys, before, after } = world.pick(world.changes.slice(-4));

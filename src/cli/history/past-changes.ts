@@ -11,16 +11,17 @@ interface Wanted {
   readonly previous?: boolean;
   readonly since: number;
   readonly until: number;
-  readonly signal?: AbortSignal;
+  /** Each of these ends the watch. */
+  readonly signals?: readonly AbortSignal[];
 }
 
 /** Yields the changes of each revision after `since` and up to `until`. */
 export async function* pastChanges(
   caller: Caller,
-  { until, signal, ...options }: Wanted,
+  { until, signals = [], ...options }: Wanted,
 ): AsyncGenerator<readonly Change[], void> {
   checkOptions(options);
-  const ending = new LinkedController(signal);
+  const ending = new LinkedController(...signals);
   const batches = batchesOf(caller, { ...options, signal: ending.signal });
   try {
     for (let next = await batches.next(); !next.done; next = await batches.next()) {

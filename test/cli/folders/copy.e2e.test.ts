@@ -113,7 +113,7 @@ test("a revision that the cluster does not have is refused", async () => {
   expect([code, await revisionOf(cli)]).toEqual([3, before]);
 });
 
-test("a copy stops reading once it cannot fit, and needs little memory without a limit", async () => {
+test("a copy stops reading once it cannot fit, and in batches needs little memory", async () => {
   const { from, to, copy } = await prefixes({});
   const value = "v".repeat(1_000_000);
   for (let at = 0; at < 100; at++) await setKeys(cli, from, { [at]: value });

@@ -57,14 +57,15 @@ test("a release is one state, even if the leader is killed during its transactio
     await cluster.ready();
     const leader = await cluster.leader();
     const [follower] = await cluster.followers();
-    let killed;
+    const kills = [];
     const { url } = await faultyLink((at % 2 === 0 ? leader : follower).url, (_request, body) => {
-      if (body.length > 100_000) killed ??= sleep(delayMs).then(() => leader.kill());
+      const isFirstCopy = body.length > 100_000 && kills.length === 0;
+      if (isFirstCopy) kills.push(sleep(delayMs).then(() => leader.kill()));
     });
     const endpoints = `${url},${cli.endpoints}`;
     const result = await cli.run(["push", release(version), "app/", "--yes", "-e", endpoints]);
     expect(printed(result)).toMatchObject({ updated: FILES, revision: ++revision });
-    await killed;
+    expect(await Promise.all(kills)).toHaveLength(1);
     await arrival(version);
     leader.start();
   }
