@@ -50,6 +50,7 @@ export const SHARED_FILES: ReadonlyMap<string, string> = new Map([
   ["json-problem.js", "../lib/json-problem.ts"],
   ["json-tree.js", "values/json-tree.ts"],
   ["lock-renewals.js", "../client/lock-renewals.ts"],
+  ["txn-limits.js", "../client/txn-limits.ts"],
   ["undo.js", "../client/undo.ts"],
   ["undo-quotas.js", "../client/undo-quotas.ts"],
   ["undo-writes.js", "../client/undo-writes.ts"],

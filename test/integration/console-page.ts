@@ -55,6 +55,12 @@ export class ConsolePage {
     await this.button(action, "dialog").waitFor({ state: "detached" });
   }
 
+  /** Switches the preview of an undo to the state of a key or folder before the change. */
+  async previewEarlierState(name: string): Promise<void> {
+    await this.click(`Preview ${name} before this change (also reverts later changes)`, "dialog");
+    await this.shows(`Return ${name} to revision`, "dialog h2");
+  }
+
   /** Replaces the text in the editor. */
   async type(text: string): Promise<void> {
     await this.page.locator(".cm-content").focus();

@@ -42,18 +42,19 @@ describe.skipIf(browserPath === null)("the console", () => {
     await ui.page.context().setOffline(false);
     await ui.shows("2 of 8 keys selected");
 
-    await ui.page.route(TXN, (route) => route.abort(), { times: 1 });
+    await ui.page.route(TXN, (route) => route.abort());
     await ui.click("Undo…");
     await ui.confirm("Undo");
+    await ui.shows("The change may have been applied", "dialog");
     await ui.confirm("Close");
+    await ui.page.unroute(TXN);
     await ui.shows("2 of 8 keys selected");
     expect(await ticked(ui)).toEqual(["pick/a", "pick/b"]);
 
     await ui.loseResponse(TXN);
     await ui.click("Undo…");
     await ui.confirm("Undo");
-    await ui.confirm("Close");
-    await ui.shows("0 of 6 keys selected");
+    await ui.shows("Returned 2 keys", ".notice");
     expect(await values("pick/")).toBe("old old new new new new new new");
   });
 

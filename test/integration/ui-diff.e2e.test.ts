@@ -31,6 +31,8 @@ describe.skipIf(browserPath === null)("the console", () => {
     expect(await changed("added")).toEqual(['"timeout_ms": 3']);
     await capture(ui, "diff");
     await ui.confirm("Undo from here");
+    await ui.shows("changed later, so it is kept", "dialog");
+    await ui.previewEarlierState("app/config.json");
     // The preview shows that the three later changes are reverted too.
     expect(await changed("added")).toEqual([
       '"timeout_ms": 3000',

@@ -97,22 +97,22 @@ test.skipIf(browserPath === null)("an undo from a row keeps 100 unrelated writes
   expect(await values("shop/")).toEqual(["good", "good"]);
   await ui.shows("3 results");
 
-  // Among the changes of all keys, a row stands for its folder, its key, or its own keys.
-  for (const [keys, name] of [
-    [shop, "shop/"],
-    [["shop/cart"], "shop/cart"],
-    [["shop/cart", "workshop"], "only the keys of this change"],
+  // Among the changes of all keys, a row stands for its folder, its key, or all keys.
+  for (const [keys, scope] of [
+    [shop, " in shop/"],
+    [["shop/cart"], " in shop/cart"],
+    [["shop/cart", "workshop"], ""],
   ] as const) {
     const mistake = Number((await put("wrong", ...keys)).revision);
     await put("kept", `later/${mistake}`);
     await ui.go("#/keys");
     await ui.shows("later/", ".changes");
     await undoFrom(mistake);
-    await ui.shows(`Return ${name} to revision`, "dialog");
-    await ui.click("Preview all keys", "dialog");
+    await ui.shows(RegExp(`^Take back revision ${mistake}( \\(.*\\))?${scope}\\?$`), "dialog h2");
+    await ui.previewEarlierState("all keys");
     await ui.shows(/later\/\d+will be deleted/, "dialog");
     await capture(ui, `wider-${mistake}`);
-    await ui.click(`Preview ${name}`, "dialog");
+    await ui.click("Preview only this change", "dialog");
     await ui.confirm("Undo");
     expect([...(await values("shop/")), ...(await values("workshop"))]).toEqual([
       "good",

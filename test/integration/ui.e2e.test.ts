@@ -217,7 +217,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await page.getByRole("slider").waitFor({ state: "detached" });
   });
 
-  test("undoes a delete of more keys than fit in one transaction", async () => {
+  test("undoes the delete of a prefix, and keeps a key that was added since", async () => {
     await putAll(numbered("many/a", 100));
     await putAll(numbered("many/b", 29));
     await putAll([["many/ttl ", "v"]], { ttl: 600 });

@@ -8,7 +8,8 @@ const FIELD_TITLES = { ttl: "TTL" };
 
 /** `code` is the API's error code, `NO_RESPONSE`, or empty for a response of a proxy. */
 export class ApiError extends Error {
-  constructor(status, { code, error, outcome, details = {} }, { isWrite = false } = {}) {
+  constructor(status, about, { isWrite = false } = {}) {
+    const { code, error, outcome, retryable = false, details = {} } = about;
     const isFromNode = code !== "" && code !== "NO_RESPONSE";
     const doubt = isWrite && !isFromNode ? ", so the change may or may not have been applied" : "";
     super(error.replace(FIELD_PATH, nameField) + doubt);
@@ -16,8 +17,9 @@ export class ApiError extends Error {
     this.code = code;
     this.details = details;
     this.isOutage = OUTAGE_STATUSES.includes(status) || code === "MEMBER_REMOVED";
-    /** Whether this is a write that may have been applied. */
-    this.isUnconfirmed = isWrite && (!isFromNode || outcome === "unknown");
+    this.retryable = retryable;
+    /** `unknown` for a write that may have been applied. */
+    this.outcome = isWrite && (!isFromNode || outcome === "unknown") ? "unknown" : "not_applied";
   }
 }
 

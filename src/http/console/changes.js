@@ -8,8 +8,8 @@ import { hidesRenewals, LOCKS_PREFIX } from "./lock-renewals.js";
 import { readHistory, Time, timeOfRevision } from "./revision-times.js";
 import { keysHash } from "./routes.js";
 import { state } from "./store.js";
-import { planAndAsk } from "./undo-dialog.js";
-import { eventsOf } from "./watch.js";
+import { askToUndoChange } from "./undo-dialog.js";
+import { changesIn } from "./watch.js";
 
 const ROWS_MAX = 40;
 const PAGE = 8;
@@ -27,24 +27,17 @@ export function readCurrentHistory(signal) {
 }
 
 /**
- * Yields the changes after `since` and up to `until`. Unless the target is among the keys of locks,
- * it calls `onRenewal` for a renewal instead.
+ * Returns one row for each revision after `since` and up to `until`, oldest first. Unless the
+ * target is among the keys of locks, it calls `onRenewal` for a renewal instead.
  */
-async function* changesIn(target, { since, until, events, onRenewal }, signal) {
-  const prev = hidesRenewals(target);
-  for await (const event of eventsOf(target, { since, events, prev }, signal)) {
-    const { key, revision, renewsLock } = event;
-    if (revision > until || (key === undefined && revision === until)) return;
-    if (key === undefined) continue;
-    if (renewsLock) onRenewal();
-    else yield event;
-  }
-}
-
-/** Returns one row for each revision that `changesIn` yields, oldest first. */
 async function readSpan(target, span, signal) {
   const rows = [];
-  for await (const { key, what, revision } of changesIn(target, span, signal)) {
+  const changes = changesIn(target, { ...span, prev: hidesRenewals(target) }, signal);
+  for await (const { key, what, revision, renewsLock } of changes) {
+    if (renewsLock) {
+      span.onRenewal();
+      continue;
+    }
     if (rows.at(-1)?.revision !== revision) rows.push({ revision, key, what, keys: 0 });
     const row = rows.at(-1);
     if (row.what !== what) row.what = "changed";
@@ -136,25 +129,19 @@ function RenewalsNote({ stoppedAt }) {
   </p>`;
 }
 
-/** What an undo from a row can cover. The first is the default. */
-function choicesOf({ revision, key, keys }, target) {
-  const open = { target, revision: revision - 1 };
-  if (target.key !== undefined) return [open];
-  if (keys === 1) return [{ ...open, target: { key } }, open];
-  const changed = { ...open, changedAt: revision };
-  const hasFolder = key !== "" && key !== "/" && key.startsWith(target.prefix);
+/** The key or folder that has all keys of a row, followed by the open target if that is wider. */
+function targetsOf({ key, keys }, open) {
+  if (open.key !== undefined) return [open];
+  if (keys === 1) return [{ key }, open];
   // The folder of a change that was not read to its end may lack some of its keys.
-  if (!hasFolder || keys === COUNTED_MAX) return [changed, open];
-  if (key === target.prefix) return [open, changed];
-  const folder = { ...open, target: { prefix: key } };
-  return [folder, { ...folder, changedAt: revision }, open];
+  const hasFolder = key !== "/" && key.length > open.prefix.length && keys < COUNTED_MAX;
+  return hasFolder ? [{ prefix: key }, open] : [open];
 }
 
 /** For several keys, `row.key` is the folder that has them all. */
 function Change({ row, target }) {
   const { revision, key, keys, what } = row;
-  const choices = choicesOf(row, target);
-  const undo = () => planAndAsk(choices[0], choices);
+  const undo = () => askToUndoChange(revision, targetsOf(row, target));
   const isInside = target.key === undefined && (keys === 1 || key.length > target.prefix.length);
   return html`
     <li>

@@ -48,7 +48,7 @@ async function confirm(dialog, values, attempts) {
     await dialog.run(values, { signal, isRetry: attempts.isUnconfirmed });
     if (isOpen(dialog)) change({ dialog: null });
   } catch (error) {
-    attempts.isUnconfirmed ||= error.isUnconfirmed === true;
+    attempts.isUnconfirmed ||= error.outcome === "unknown";
     if (!isOpen(dialog) && error !== signal.reason) notify(toSentence(error.message), true);
     throw error;
   }

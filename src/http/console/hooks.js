@@ -104,7 +104,7 @@ function currentError({ error, at, rights }) {
   const mayBeGranted =
     error.code === "PERMISSION_DENIED" && state.overview?.auth_revision !== rights;
   if (!isAvailable && !mayBeGranted) return error;
-  const what = error.isUnconfirmed ? "was not confirmed" : "has failed";
+  const what = error.outcome === "unknown" ? "was not confirmed" : "has failed";
   return { message: `The last attempt ${what}. You can try again.`, isOver: true };
 }
 

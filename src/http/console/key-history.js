@@ -13,7 +13,7 @@ import { readKey } from "./key-api.js";
 import { REVISION_COLUMNS, withTime } from "./revision-times.js";
 import { keysHash } from "./routes.js";
 import { state } from "./store.js";
-import { planAndAsk } from "./undo-dialog.js";
+import { askToUndoChange } from "./undo-dialog.js";
 import { changedSpan, diffTexts, excerpt, isText } from "./value-diff.js";
 import { previewOf } from "./values.js";
 
@@ -121,7 +121,7 @@ function showDiff(item) {
     isWide: true,
     cancel: "Close",
     action: "Undo from here",
-    run: () => void planAndAsk({ target: { key }, revision: revision - 1 }),
+    run: () => void askToUndoChange(revision, [{ key }]),
   });
 }
 

@@ -102,10 +102,9 @@ function askToDelete({ key, revision }) {
     action: "Delete",
     isDanger: true,
     async run() {
-      const present = await commit(guardedTxn([{ key, revision, value: null }]));
-      if (present !== null) {
-        offerUndo(`Deleted ${label}`, { target: { key }, revision: present - 1, present });
-      } else if ((await readKey(key, null)) === null) notify(`${label} is already deleted`);
+      const deletedAt = await commit(guardedTxn([{ key, revision, value: null }]));
+      if (deletedAt !== null) offerUndo(`Deleted ${label}`, deletedAt, { key });
+      else if ((await readKey(key, null)) === null) notify(`${label} is already deleted`);
       else throw new Error("Another client has changed this key, so it was not deleted.");
     },
   });

@@ -138,7 +138,7 @@ function askToDelete(prefix, total) {
       const { deleted, revision } = await deletePrefix(prefix);
       const text = `Deleted ${plural(deleted, "key")}`;
       if (deleted === 0) notify(text);
-      else offerUndo(text, { target: { prefix }, revision: revision - 1, present: revision });
+      else offerUndo(text, revision, { prefix });
     },
   });
 }

@@ -30,7 +30,7 @@ export async function save(draft, staysOpen) {
   }
   setAttempts(draft, [...draft.attempts, attempt]);
   const revision = await commit(transaction).catch((error) => {
-    if (!error.isUnconfirmed) setAttempts(draft, draft.attempts);
+    if (error.outcome !== "unknown") setAttempts(draft, draft.attempts);
     if (!isOpen(draft))
       notify(`Saving ${keyLabel(draftKey(draft))} failed: ${error.message}`, true);
     throw error;

@@ -11,7 +11,7 @@ import { navigate } from "./router.js";
 import { keysHash } from "./routes.js";
 import { redrawSoon, state } from "./store.js";
 import { KeyRow } from "./tree.js";
-import { eventsOf } from "./watch.js";
+import { changesIn } from "./watch.js";
 
 const PAGE = 50;
 const TYPING_MS = 250;
@@ -54,11 +54,8 @@ async function* deletedKeys(scopes, until, signal) {
   const { oldest_revision: since } = await readHistory({}, signal);
   for (const scope of scopes) {
     const target = scope.isFolder ? { prefix: scope.key } : { key: scope.key };
-    const query = { since, events: "delete,expire" };
-    for await (const { key, revision } of eventsOf(target, query, signal)) {
-      if (revision > until || (key === undefined && revision === until)) break;
-      if (key !== undefined) yield key;
-    }
+    const span = { since, until, events: "delete,expire" };
+    for await (const { key } of changesIn(target, span, signal)) yield key;
   }
 }
 

@@ -12,10 +12,11 @@ import { keysHash } from "./routes.js";
 import { chooseSelection, chosenSelection, isSelected, selectionOf } from "./selection.js";
 import { animate, change, notify, state } from "./store.js";
 import { applyPlan, planUndo, problemOf } from "./undo-plan.js";
-import { LeftOutStep, UndoStep } from "./undo-step.js";
+import { isKept, LeftOutStep, UndoStep } from "./undo-step.js";
 
 const PAGE = 6;
 const ACTIONS = {
+  changed: (keys) => `Keep ${keys} that changed later.`,
   create: (keys) => `Create ${keys} again.`,
   update: (keys) => `Write the earlier value of ${keys}.`,
   delete: (keys) => `Delete ${keys} that did not exist then.`,
@@ -24,25 +25,43 @@ const ACTIONS = {
   lease_ended: (keys) => `Leave out ${keys} whose lease or TTL has ended.`,
 };
 
-/** Shows a message with a button that undoes the changes of `target` in the given revisions. */
-export function offerUndo(text, wanted) {
-  notify(text, false, { title: "Undo", run: () => planAndAsk(wanted) });
+/** Shows a message with a button that takes back `revision` in `target`. */
+export function offerUndo(text, revision, target) {
+  notify(text, false, { title: "Undo", run: () => askToUndoChange(revision, [target]) });
+}
+
+/**
+ * Previews taking back `revision` in the first of `targets`. The alternatives return
+ * each target to its state before that revision.
+ */
+export function askToUndoChange(revision, targets) {
+  const returns = targets.map((target) => ({ target, revision: revision - 1, change: revision }));
+  const onlyChange = { ...returns[0], isOnlyChange: true };
+  return planAndAsk(onlyChange, [onlyChange, ...returns]);
 }
 
 /** `wanted` is an argument of `planUndo`. The dialog offers the other `choices` in its place. */
 export function planAndAsk(wanted, choices = []) {
   const alternatives = choices
     .filter((each) => each !== wanted)
-    .map((each) => ({
-      title: `Preview ${nameOf(each)}`,
-      run: () => planAndAsk(each, choices),
-    }));
+    .map((each) => ({ title: alternativeTitleOf(each), run: () => planAndAsk(each, choices) }));
   return askToUndo((signal) => planUndo(wanted, signal), alternatives);
 }
 
-function nameOf({ target, changedAt }) {
-  if (changedAt !== undefined) return "only the keys of this change";
-  return keyLabel(target.key ?? target.prefix) || "all keys";
+function alternativeTitleOf({ target, isOnlyChange }) {
+  if (isOnlyChange) return "Preview only this change";
+  return `Preview ${nameOf(target)} before this change (also reverts later changes)`;
+}
+
+function titleOf(plan) {
+  const { target, revision } = plan;
+  if (!plan.isOnlyChange) return `Return ${nameOf(target)} to revision ${withTime(revision)}?`;
+  const scope = target.prefix === "" ? "" : ` in ${nameOf(target)}`;
+  return `Take back revision ${withTime(plan.change)}${scope}?`;
+}
+
+function nameOf({ key, prefix }) {
+  return keyLabel(key ?? prefix) || "all keys";
 }
 
 /** Opens the preview of the plan that `read(signal)` returns. It works while editing is off. */
@@ -62,14 +81,15 @@ export async function askToUndo(read, alternatives = []) {
 }
 
 function previewOf(plan, { problem, dialog }) {
-  const { revision, steps } = plan;
+  const { steps } = plan;
   const byAction = Object.groupBy(steps, ({ action, reason }) => reason ?? action);
   const job = { total: steps.length, written: new Map(), leftOut: [], isStarted: false };
   const hasWrites = steps.some(({ action }) => action !== "skip");
   const lostTtls = (byAction.update ?? []).filter(({ addedTtls }) => addedTtls < 0).length;
+  const warning = warningOf(plan);
   const onRoom = () => dialog.update(previewOf(plan, { problem: null, dialog }));
   return {
-    title: `Return ${nameOf(plan)} to revision ${withTime(revision)}?`,
+    title: titleOf(plan),
     text: hasWrites
       ? "A key that another client changes meanwhile is reported, and not overwritten."
       : "There is nothing to write.",
@@ -80,11 +100,8 @@ function previewOf(plan, { problem, dialog }) {
         })}
         ${lostTtls > 0 && html`<li>Remove the TTL of ${plural(lostTtls, "key")}.</li>`}
       </ul>
-      <${Keys} Item=${UndoStep} items=${steps.map((step) => ({ plan, step }))} />
-      ${
-        revertsLaterChange(plan) &&
-        html`<p class="problem warning">This also reverts a change that came after your undo.</p>`
-      }
+      ${warning && html`<p class="problem warning">${warning}</p>`}
+      <${Keys} Item=${UndoStep} items=${laterChangesFirst(steps).map((step) => ({ plan, step }))} />
       ${problem && html`<${NoRoom} plan=${plan} problem=${problem} onRoom=${onRoom} />`}
       <${Progress} job=${job} />
     `,
@@ -99,10 +116,19 @@ function reviewRoute(target, revision) {
   return { ...target, revision, view: "compare", select: "none" };
 }
 
-/** The review of a single key has no selection that could leave out a later change. */
-function revertsLaterChange({ target, revision, steps }) {
+function laterChangesFirst(steps) {
+  const isLater = (step) => step.revertsLater || isKept(step);
+  return [...steps.filter(isLater), ...steps.filter((step) => !isLater(step))];
+}
+
+/** Returns the warning for a plan that reverts later changes, or null. */
+function warningOf({ target, revision, steps }) {
+  const later = steps.filter(({ revertsLater }) => revertsLater).length;
+  if (later > 0) return `This also reverts the later changes of ${plural(later, "key")}.`;
+  // The review of a single key has no selection that could leave out a later change.
   const own = target.key === undefined ? null : chosenSelection(reviewRoute(target, revision));
-  return own !== null && steps.some((step) => !isSelected(own, step));
+  if (own === null || steps.every((step) => isKept(step) || isSelected(own, step))) return null;
+  return "This also reverts a change that came after your undo.";
 }
 
 /** Shows why the plan does not fit the quotas, until it does. */
@@ -150,16 +176,28 @@ function report({ target, revision, present, steps }, { written, leftOut }, fail
     navigate(keysHash(rest));
   }
   if (failure === null && leftOut.length === 0) return;
-  const left = `${plural(leftOut.length, "key")} left out`;
-  const next = failure?.isUnconfirmed
-    ? " More may have been returned. Undo again to continue with those that are still selected."
-    : " Undo again to continue.";
   openDialog({
-    title: failure === null ? `Undo finished, with ${left}` : "The undo has stopped",
-    text: `${text}.${failure === null ? "" : next}`,
+    ...summaryOf(text, { written, leftOut }, failure),
     body: html`<${Problem} error=${failure} /><${Keys} Item=${LeftOutStep} items=${leftOut} />`,
     cancel: "Close",
   });
+}
+
+/** The title and text for an undo that is not complete. `returned` says what it has written. */
+function summaryOf(returned, { written, leftOut }, failure) {
+  if (failure === null) {
+    const title = `Undo finished, with ${plural(leftOut.length, "key")} left out`;
+    return { title, text: `${returned}.` };
+  }
+  if (failure.outcome !== "unknown") {
+    return { title: "The undo has stopped", text: `${returned}. Undo again to continue.` };
+  }
+  const subject = written.size === 0 ? "The change" : `${returned}. A further change`;
+  const advice = "Undo again to continue with the keys that are still selected.";
+  return {
+    title: "The undo was not confirmed",
+    text: `${subject} may have been applied. ${advice}`,
+  };
 }
 
 function Keys({ Item, items }) {

@@ -1,8 +1,9 @@
 /** Plans and writes an undo with the logic of `quorate undo`, which is served as undo.js. */
 import { request } from "./api.js";
-import { transact } from "./key-api.js";
-import { applySteps, bytesWrittenBy, keysAt, stepsBetween } from "./undo.js";
+import { keysAt, stepsBetween, stepsOfChange } from "./undo.js";
 import { quotaProblem } from "./undo-quotas.js";
+import { applySteps } from "./undo-writes.js";
+import { writingOf } from "./undo-writing.js";
 import { readHistory } from "./revision-times.js";
 import { refresh, state } from "./store.js";
 
@@ -11,8 +12,6 @@ import { refresh, state } from "./store.js";
  * A larger plan reads them again.
  */
 const KEPT_BYTES_MAX = 256 * 1024 * 1024;
-/** A larger transaction gets a node's longest timeout, as the members' links may be narrow. */
-const QUICK_BYTES_MAX = 256 * 1024;
 
 /** Yields the keys of `{ key }` or `{ prefix }` at a revision, from the node's own state. */
 function keysOf({ target, present }, revision, signal) {
@@ -25,31 +24,40 @@ function keysOf({ target, present }, revision, signal) {
 }
 
 function stepsOf(plan, signal) {
-  return stepsBetween(keysOf(plan, plan.revision, signal), keysOf(plan, plan.present, signal));
+  const { revision, change, present, isOnlyChange } = plan;
+  const [before, current] = [keysOf(plan, revision, signal), keysOf(plan, present, signal)];
+  if (!isOnlyChange) return stepsBetween(before, current);
+  return stepsOfChange({ revision: change, before, after: keysOf(plan, change, signal), current });
 }
 
-async function changedKeys({ target, changedAt }, signal) {
-  const steps = stepsOf({ target, revision: changedAt - 1, present: changedAt }, signal);
+/** The keys that differ from what the plan's change left. */
+async function keysChangedLater({ target, change, present }, signal) {
+  const steps = stepsOf({ target, revision: change, present }, signal);
   return new Set(await Array.fromAsync(steps, ({ key }) => key));
 }
 
 /**
- * Compares `target` at `revision` with its state at `present`, or else now. Returns the plan: these
- * three, and the `steps` that undo the changes in between. With `changedAt`, the plan has only the
- * keys that this revision has changed.
+ * Plans to return `target` to `revision`. Returns the plan: its arguments, the current revision as
+ * `present`, and the `steps`.
+ *
+ * `change` is the revision after `revision`, if the user has chosen that change. With
+ * `isOnlyChange`, the steps take back nothing else. Without it, a step that also reverts a later
+ * change has `revertsLater`.
  */
 export async function planUndo({ onStep = () => {}, ...wanted }, signal) {
-  wanted.present ??= (await readHistory({ min_revision: state.minRevision }, signal)).revision;
-  const only = wanted.changedAt === undefined ? null : await changedKeys(wanted, signal);
+  const { revision: present } = await readHistory({ min_revision: state.minRevision }, signal);
+  const plan = { ...wanted, present };
+  const mayRevertLater = plan.change !== undefined && !plan.isOnlyChange;
+  const later = mayRevertLater ? await keysChangedLater(plan, signal) : new Set();
   const steps = [];
   let size = 0;
-  for await (const step of stepsOf(wanted, signal)) {
-    if (only?.has(step.key) === false) continue;
+  for await (const step of stepsOf(plan, signal)) {
     size += step.value.length;
-    steps.push(size <= KEPT_BYTES_MAX ? step : { ...step, value: null });
+    const value = size <= KEPT_BYTES_MAX ? step.value : null;
+    steps.push({ ...step, value, revertsLater: step.action !== "skip" && later.has(step.key) });
     onStep();
   }
-  return { ...wanted, steps, hasValues: size <= KEPT_BYTES_MAX };
+  return { ...plan, steps, hasValues: size <= KEPT_BYTES_MAX };
 }
 
 /** Resolves to the reason why the plan does not fit the quotas, or to null. */
@@ -67,18 +75,13 @@ async function* stepsWithValues(plan, signal) {
  * the write. Throws ApiError.
  */
 export async function* applyPlan(plan, signal) {
+  const readSteps = () => (plan.hasValues ? plan.steps : stepsWithValues(plan, signal));
   let revision;
-  const send = async (_method, path, body) => {
-    // Checked between requests, so that every write that was sent is counted.
-    signal.throwIfAborted();
-    const query = bytesWrittenBy(body) > QUICK_BYTES_MAX ? "?timeout=60s" : "";
-    const response = await transact(path + query, body);
-    revision = response.revision;
-    return response;
-  };
   try {
-    const readSteps = () => (plan.hasValues ? plan.steps : stepsWithValues(plan, signal));
-    for await (const outcome of applySteps(send, readSteps)) yield { ...outcome, revision };
+    for await (const outcome of applySteps(writingOf(plan.present, signal), readSteps)) {
+      revision = outcome.revision ?? revision;
+      yield outcome;
+    }
   } finally {
     refresh(revision);
   }

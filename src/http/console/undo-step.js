@@ -27,14 +27,21 @@ export function LeftOutStep({ step, result }) {
   </p>`;
 }
 
+/** Whether the undo of one change leaves a key as it is, because it has changed later. */
+export function isKept({ reason }) {
+  return reason === "changed";
+}
+
 export function UndoStep({ plan, step, isExcluded }) {
   const startsOpen = plan.steps.length <= OPEN_STEPS_MAX && !state.hidesValues;
   const [isOpen, setOpen] = useKeyedState(startsOpen, startsOpen);
+  if (isKept(step)) return html`<${LeftOutStep} step=${step} />`;
   return html`
     <details class="undo-step" open=${isOpen} onToggle=${({ target }) => setOpen(target.open)}>
       <summary>
         <span class="key">${keyLabel(step.key)}</span>
         ${!isExcluded && html`<${Badge} step=${step} />`}
+        ${step.revertsLater && html`<span class="badge later">changed later</span>`}
       </summary>
       ${isOpen && html`<${Values} name=${step.key} revisions=${[plan.revision, plan.present]} />`}
     </details>
@@ -44,7 +51,8 @@ export function UndoStep({ plan, step, isExcluded }) {
 /** What the undo does to a step's key, or why it is left out. */
 function Badge({ step, result = step.reason }) {
   const kind = result === undefined ? KINDS[step.action] : "skipped";
-  return html`<span class="badge ${kind}">${REASONS[result] ?? `will be ${kind}`}</span>`;
+  const reason = isKept(step) ? "changed later, so it is kept" : REASONS[result];
+  return html`<span class="badge ${kind}">${reason ?? `will be ${kind}`}</span>`;
 }
 
 function Values({ name, revisions }) {

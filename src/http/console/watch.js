@@ -17,11 +17,22 @@ function queryOf({ key, prefix }) {
 }
 
 /**
- * Yields `{ key, what, revision, renewsLock }` for each change after `since`. Only with `prev` can
- * it recognize the renewal of a lock.
- * Yields `{ revision }` once it has caught up, and now and then. Throws if the stream ends.
+ * Yields `{ key, what, revision, renewsLock }` for each change after `since` and up to `until`.
+ * Only with `prev` can it recognize the renewal of a lock. Throws if it cannot read them all.
  */
-export async function* eventsOf(target, { since, events, prev }, signal) {
+export async function* changesIn(target, { until, ...options }, signal) {
+  for await (const event of eventsOf(target, options, signal)) {
+    const isChange = event.key !== undefined;
+    if (event.revision > until || (!isChange && event.revision === until)) return;
+    if (isChange) yield event;
+  }
+}
+
+/**
+ * Yields the changes after `since` as `changesIn` does, but without an end. Also yields
+ * `{ revision }` once it has caught up, and now and then. Throws if the stream ends.
+ */
+async function* eventsOf(target, { since, events, prev }, signal) {
   const query = { ...queryOf(target), since, events, prev, consistency: "stale" };
   const path = apiPath("/v1/watch", query);
   const response = await send(path, { signal });

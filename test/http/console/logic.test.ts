@@ -3,7 +3,7 @@ import * as fc from "fast-check";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { JSON_BODY_BYTES_MAX } from "../../../src/http/limits.ts";
 import { keyFromPath } from "../../../src/http/url.ts";
-import { txnBody, txnFromBody } from "../../../src/http/routes/txn-body.ts";
+import { readCompare, readOperation, txnBody } from "../../../src/http/routes/txn-body.ts";
 import { childOf } from "../../../src/core/kv/mvcc/usage.ts";
 import {
   bytesOfText,
@@ -143,7 +143,11 @@ describe("a transaction", () => {
       { key: "\xff", revision: 0, value: "new" },
     ];
     const body = JSON.parse(JSON.stringify(transactions.guardedTxn(changes)));
-    expect(txnFromBody(txnBody.parse(body))).toMatchObject({
+    const { compare, success } = txnBody.parse(body);
+    expect({
+      compares: compare.map((item) => readCompare(item, [])),
+      success: success.map((item) => readOperation(item, [])),
+    }).toMatchObject({
       compares: [
         { key: "b", target: "modRevision", relation: "=", number: 7 },
         { key: "c", target: "modRevision", relation: "=", number: 8 },
