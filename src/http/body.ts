@@ -251,6 +251,6 @@ function parseText(text: string): unknown {
   }
 }
 
-function invalidJsonError(why: string): HttpError {
+export function invalidJsonError(why: string): HttpError {
   return new HttpError("INVALID_JSON", `the body cannot be read as JSON: ${why}`);
 }

@@ -121,6 +121,27 @@ export function* outerFieldNames(text: Uint8Array): Generator<Uint8Array, void> 
   if (depth > 0) throw notAnObject();
 }
 
+/**
+ * Whether the fields have more than `max` different names. Parsing such a text takes many times as
+ * long as parsing objects of a few shapes.
+ */
+export function exceedsFieldNames(text: Uint8Array, max: number): boolean {
+  const hashes = new Set<number>();
+  let [start, end] = [0, 0];
+  for (let at = 0; at < text.length && hashes.size <= max; at++) {
+    if (text[at] === QUOTE) {
+      start = at + 1;
+      end = endOfString(text, start);
+      at = end;
+    } else if (text[at] === COLON) {
+      let hash = 0;
+      for (; start < end; start++) hash = (Math.imul(hash, 131) + (text[start] ?? 0)) | 0;
+      hashes.add(hash);
+    }
+  }
+  return hashes.size > max;
+}
+
 /** Finds where JSON objects end, in a text that may be cut anywhere. */
 export class ObjectSplitter {
   /** The start of an incomplete object. The caller enforces its limit through `heldBytes`. */

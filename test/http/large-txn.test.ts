@@ -82,6 +82,7 @@ test("a prefix quota refuses the whole transaction", async () => {
 
 test.each([
   ["items", `[${"{},".repeat(450_000)}{}]`, /more than \d+ parts/],
+  ["field names", JSON.stringify(listOf(20_000, (at) => ({ [at]: 0 }))), /different field names/],
   ["nested lists", `[${"[[[[[[[[]]]]]]]],".repeat(100_000)}0]`, /outside of strings/],
 ])("a body with too many %s is refused before it is parsed", async (_name, list, message) => {
   const error = errorIn(await txn(`{"success":${list}}`));

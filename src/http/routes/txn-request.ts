@@ -5,10 +5,16 @@
 import type { FastifyRequest } from "fastify";
 import { LONG_TXN_LENGTH_MAX, type Txn } from "../../core/kv/commands/operation.ts";
 import { validateTxn } from "../../core/kv/commands/validate-txn.ts";
-import { DEFAULT_JSON_LIMITS, type JsonShape } from "../../lib/json-scanner.ts";
+import { DEFAULT_JSON_LIMITS, exceedsFieldNames, type JsonShape } from "../../lib/json-scanner.ts";
 import { INLINE_WORK_BYTES, workingMemoryBytes } from "../../net/request/limits.ts";
 import type { RequestScope } from "../../net/request/scope.ts";
-import { parseObject, scanBody, type ScannedBody, validateBody } from "../body.ts";
+import {
+  invalidJsonError,
+  parseObject,
+  scanBody,
+  type ScannedBody,
+  validateBody,
+} from "../body.ts";
 import { invalidParam } from "../errors.ts";
 import { readCompare, readOperation, txnOutline } from "./txn-body.ts";
 
@@ -18,6 +24,8 @@ const JSON_LIMITS: JsonShape = {
   parts: 40 * LONG_TXN_LENGTH_MAX,
   outside: 150 * LONG_TXN_LENGTH_MAX,
 };
+/** Several times as many as a transaction has. */
+const FIELD_NAMES_MAX = 100;
 /** A byte outside of strings becomes objects, which take as much memory as this many in strings. */
 const STRUCTURE_WEIGHT = 8;
 const ITEMS_PER_SLICE = 256;
@@ -52,6 +60,10 @@ export async function readTxn(request: FastifyRequest, scope: RequestScope): Pro
 }
 
 async function prepareToParse({ bytes, outside }: ScannedBody, scope: RequestScope): Promise<void> {
+  await scope.nextSlice(WORK);
+  if (exceedsFieldNames(bytes, FIELD_NAMES_MAX)) {
+    throw invalidJsonError(`it has more than ${FIELD_NAMES_MAX} different field names`);
+  }
   const dataBytes = bytes.length + STRUCTURE_WEIGHT * outside;
   await scope.reserve(workingMemoryBytes(dataBytes));
   await scope.nextSlice(WORK);
