@@ -1,7 +1,7 @@
 /** How `undo`, `push`, `pull` and `copy` reach the cluster. */
 import { Buffer } from "node:buffer";
 import { isTransient, QuorateError, withMessage } from "../client/error.ts";
-import { isLongTxn, isReadOnlyTxn, txnKindOf } from "../client/txn-limits.ts";
+import { isReadOnlyTxn, isTooLongForNode, txnKindOf } from "../client/txn-limits.ts";
 import type { Send } from "../client/undo.ts";
 import type { Writing } from "../client/undo-commit.ts";
 import { BATCH_CHANGES_MAX } from "../client/undo-transactions.ts";
@@ -27,8 +27,6 @@ const EXTRA_MS_MAX = 240_000;
 const MIB = 1024 * 1024;
 const SLOW_LINK_ADVICE =
   "on a slow link, add --no-atomic to write in batches of 1 MiB, or raise --timeout";
-/** How a node before 0.14.0 refuses a long transaction. The commands stay within today's limits. */
-const TOO_LONG = /^INVALID_(PARAM|JSON): .*(maximum is \d+|more than \d+ (parts|bytes))/;
 
 /** With `isDryRun`, transactions are sent as reads too, so their outcome is never unknown. */
 export function senderOf({ caller, mayExtendTimeout }: Connection, isDryRun = false): Send {
@@ -75,7 +73,7 @@ export function writingOf(connection: Connection, options: WritingOptions): Writ
 }
 
 function withAdviceToDivide(error: QuorateError, body: object): QuorateError {
-  if (isLongTxn(body) && TOO_LONG.test(error.message)) {
+  if (isTooLongForNode(body, error)) {
     const limit = `this node's release takes at most ${BATCH_CHANGES_MAX} changes at once`;
     return withMessage(error, `${limit}, so nothing was changed: upgrade it, or add --no-atomic`);
   }

@@ -23,6 +23,15 @@ export function isReadOnlyTxn({ success, failure }: TxnLists): boolean {
   return itemsOf(success).every(isRead) && itemsOf(failure).every(isRead);
 }
 
+/** Whether a node before 0.14.0 has refused a transaction that is within today's limits. */
+export function isTooLongForNode(
+  txn: TxnLists,
+  { status, message }: { readonly status: number; readonly message: string },
+): boolean {
+  const namesLimit = /maximum is \d+|more than \d+ (parts|bytes)/.test(message);
+  return status === 400 && namesLimit && isLongTxn(txn);
+}
+
 /** The kind of the call that sends a transaction. */
 export function txnKindOf(txn: TxnLists): "write" | "read" | "once" {
   if (!isLongTxn(txn)) return "write";

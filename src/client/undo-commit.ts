@@ -15,6 +15,11 @@ export interface Writing {
   /** The revision at which the steps were compared with the keys. */
   readonly comparedAt: number;
   /**
+   * Present if `send` may repeat a request unnoticed, as a browser does when a connection is cut. A
+   * conflict may then come from the first copy. This is the error if that cannot be found out.
+   */
+  readonly doubtOfConflict?: Failure;
+  /**
    * Yields the revisions that have changed a key, after `since` and up to `until`. Throws if the
    * history lacks some of them.
    */
@@ -50,6 +55,7 @@ export async function commit(
     try {
       const { succeeded, revision } = (await writing.send("POST", "/v1/txn", txn)) as TxnJson;
       if (succeeded) return revision;
+      doubt ??= writing.doubtOfConflict ?? null;
       if (doubt === null) return null;
     } catch (error) {
       failure = error;

@@ -1,10 +1,17 @@
 /** The console takes back one change, as one revision. The tests share one node. */
+import type { Route } from "playwright-core";
 import { describe, expect, test } from "vitest";
 import { browserPath } from "../support/browser.ts";
 import type { ConsolePage } from "./console-page.ts";
 import { capture, sharedSite } from "./console-site.ts";
 
 const TXN = /\/v1\/txn/;
+
+/** A browser sends a request again by itself if its connection is cut. */
+async function sendTwice(route: Route): Promise<void> {
+  await route.fetch();
+  await route.continue();
+}
 
 describe.skipIf(browserPath === null)("an undo in the console", () => {
   const { api, open } = sharedSite();
@@ -120,6 +127,7 @@ describe.skipIf(browserPath === null)("an undo in the console", () => {
 
   test.for([
     ["response", (ui: ConsolePage) => ui.loseResponse(TXN)],
+    ["connection", (ui: ConsolePage) => ui.page.route(TXN, sendTwice, { times: 1 })],
     ["request", (ui: ConsolePage) => ui.page.route(TXN, (route) => route.abort(), { times: 1 })],
   ] as const)(
     "ends with one revision and the true result after a lost %s",

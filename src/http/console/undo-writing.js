@@ -1,19 +1,19 @@
 /** How the writes of an undo reach the cluster: the `Writing` of src/client/undo-commit.ts. */
 import { request } from "./api.js";
+import { noResponse } from "./api-error.js";
 import { transact } from "./key-api.js";
-import { IDEMPOTENT_ITEMS_MAX, isLongTxn, isReadOnlyTxn } from "./txn-limits.js";
+import { IDEMPOTENT_ITEMS_MAX, isReadOnlyTxn, isTooLongForNode } from "./txn-limits.js";
 import { changesIn } from "./watch.js";
 
 /** A larger transaction gets a node's longest timeout, as the members' links may be narrow. */
 const QUICK_BYTES_MAX = 256 * 1024;
 /** Ends a watch during an outage. A working one reports its progress every 10 seconds. */
 const WATCH_MS_MAX = 15_000;
-/** How a node before 0.14.0 refuses a long transaction. An undo stays within today's limits. */
-const TOO_LONG = /maximum is \d+|more than \d+ (parts|bytes)/;
 
 export function writingOf(comparedAt, signal) {
   return {
     comparedAt,
+    doubtOfConflict: noResponse({ isWrite: true }),
     send(method, path, body) {
       // Checked between requests, so that every write that was sent is counted.
       signal.throwIfAborted();
@@ -32,7 +32,7 @@ async function sendWrite(path, body) {
   try {
     return await transact(path + query, body);
   } catch (error) {
-    if (error.status === 400 && isLongTxn(body) && TOO_LONG.test(error.message)) {
+    if (isTooLongForNode(body, error)) {
       const limit = `this node's release takes at most ${IDEMPOTENT_ITEMS_MAX} changes at once`;
       error.message = `${limit}, so nothing was changed: upgrade it, or select fewer keys`;
     }

@@ -236,7 +236,7 @@ test.for<[string, Files]>([
   }
 });
 
-test("--no-atomic writes batches of 128, and warns that its undo reverts later writes", async () => {
+test("--no-atomic writes batches of 128, and its undo has a warning", async () => {
   const before = await revisionOf(cli);
   const { stdout } = await push(folderOf(many(300, "1")), "batches/", "--no-atomic", "-o", "table");
   expect(await revisionOf(cli)).toBe(before + 3);
