@@ -112,13 +112,13 @@ function* objectParts(value: object): Generator<string, void, undefined> {
   yield "}";
 }
 
-/** Estimates the length of the JSON without escapes. It is infinite for nested objects. */
+/** Estimates the length of the JSON without escapes. It is infinite if there are nested lists. */
 function charsOf(value: unknown): number {
   if (typeof value === "string") return FIELD_CHARS + value.length;
   let chars = FIELD_CHARS;
   if (typeof value !== "object" || value === null) return chars;
   for (const field of Object.values(value)) {
-    if (typeof field === "object" && field !== null) return Number.POSITIVE_INFINITY;
+    if (Array.isArray(field)) return Number.POSITIVE_INFINITY;
     chars += charsOf(field);
   }
   return chars;
