@@ -24,7 +24,7 @@ export async function saveSteps(steps: AsyncGenerator<Step, void>): Promise<Save
   const first: Step[] = [];
   for (let bytes = 0; bytes <= MEMORY_BYTES_MAX; ) {
     const { value: step } = await steps.next();
-    if (step === undefined) return { [Symbol.iterator]: () => first.values(), close() {} };
+    if (step === undefined) return inMemory(first);
     first.push(step);
     bytes += memoryOf(step);
   }
@@ -39,6 +39,17 @@ export async function saveSteps(steps: AsyncGenerator<Step, void>): Promise<Save
     if (UNUSABLE.has((error as NodeJS.ErrnoException).code ?? "")) return null;
     throw error;
   }
+}
+
+/** Keeps all steps in memory, however large they are. */
+export async function keepSteps(steps: AsyncIterable<Step>): Promise<SavedSteps> {
+  const all: Step[] = [];
+  for await (const step of steps) all.push(step);
+  return inMemory(all);
+}
+
+function inMemory(steps: readonly Step[]): SavedSteps {
+  return { [Symbol.iterator]: () => steps.values(), close() {} };
 }
 
 function memoryOf({ key, value, currentValue = "", removal }: Step): number {

@@ -1,9 +1,9 @@
 /** How `undo`, `push`, `pull` and `copy` reach the cluster. */
 import { Buffer } from "node:buffer";
 import { isTransient, QuorateError, withMessage } from "../client/error.ts";
-import { isReadOnlyTxn, isTooLongForNode, txnKindOf } from "../client/txn-limits.ts";
+import { isLongTxn, isReadOnlyTxn, isTooLongForNode, txnKindOf } from "../client/txn-limits.ts";
 import type { Send } from "../client/undo.ts";
-import type { Writing } from "../client/undo-commit.ts";
+import { TOO_LARGE, type Writing } from "../client/undo-commit.ts";
 import { BATCH_CHANGES_MAX } from "../client/undo-transactions.ts";
 import { byteStringToText, textToByteString } from "../lib/buffer.nodejs.ts";
 import { pastChanges } from "./history/past-changes.ts";
@@ -12,9 +12,7 @@ import { acceptWithoutValues } from "./without-values.ts";
 
 type Connection = Pick<Session, "caller" | "mayExtendTimeout">;
 
-interface WritingOptions {
-  /** The revision at which the steps were compared with the keys. */
-  readonly comparedAt: number;
+interface WritingOptions extends Pick<Writing, "targets" | "comparedAt"> {
   readonly signal: AbortSignal;
   /** Whether `--no-atomic` would divide this transaction. */
   readonly isDivisible: (body: object) => boolean;
@@ -47,17 +45,20 @@ function extraTimeMs(bytes: number): number {
 }
 
 export function writingOf(connection: Connection, options: WritingOptions): Writing {
-  const { comparedAt, signal, isDivisible } = options;
+  const { targets, comparedAt, signal, isDivisible } = options;
   const { caller } = connection;
   const send = senderOf(connection);
   return {
+    targets,
+    timeoutMs: caller.timeoutMs,
     comparedAt,
     send(method, path, body) {
       // Checked between requests, so that every write that was sent is counted.
       signal.throwIfAborted();
       return send(method, path, body).catch((error: unknown) => {
-        const mayHelp = error instanceof QuorateError && body !== undefined && isDivisible(body);
-        throw mayHelp ? withAdviceToDivide(error, body) : error;
+        if (!(error instanceof QuorateError) || body === undefined) throw error;
+        const known = isProxyRefusal(error, body) ? proxyRefusal(error) : error;
+        throw isDivisible(body) ? withAdviceToDivide(known, body) : known;
       });
     },
     async *revisionsOf(bytes, span) {
@@ -72,11 +73,24 @@ export function writingOf(connection: Connection, options: WritingOptions): Writ
   };
 }
 
+/** Whether a proxy has refused the size of a request, and no earlier attempt has reached a node. */
+function isProxyRefusal({ status, code, cause }: QuorateError, body: object): boolean {
+  const isOnlyAttempt = isLongTxn(body) || !(cause instanceof QuorateError);
+  return status === TOO_LARGE && code === "BAD_ANSWER" && isOnlyAttempt;
+}
+
+function proxyRefusal(cause: QuorateError): QuorateError {
+  const facts = { code: "VALUE_TOO_LARGE", outcome: "not_applied", retryable: false } as const;
+  const text = "a proxy has refused the transaction as too large: raise its limit";
+  return new QuorateError(text, { ...facts, status: TOO_LARGE, cause });
+}
+
 function withAdviceToDivide(error: QuorateError, body: object): QuorateError {
   if (isTooLongForNode(body, error)) {
     const limit = `this node's release takes at most ${BATCH_CHANGES_MAX} changes at once`;
     return withMessage(error, `${limit}, so nothing was changed: upgrade it, or add --no-atomic`);
   }
+  if (error.status === TOO_LARGE) return withMessage(error, `${error.message}, or add --no-atomic`);
   // With any other transient error, a transaction can have run out of time.
   if (!isTransient(error) || error.code === "UNREACHABLE") return error;
   return withMessage(error, `${error.message}; ${SLOW_LINK_ADVICE}`);

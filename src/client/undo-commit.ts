@@ -6,12 +6,25 @@
  * a copy was applied, the history has a revision that has made exactly these changes.
  */
 import { isLongTxn } from "./txn-limits.ts";
-import { type Failure, type Send, statesAt, type Step } from "./undo.ts";
+import {
+  type Failure,
+  isChangedBy,
+  joined,
+  keysAt,
+  type Send,
+  statesAt,
+  type Step,
+  type Target,
+} from "./undo.ts";
 import { keyFieldsOf, type Transaction, transactionOf } from "./undo-transactions.ts";
 
 /** What writing steps needs from a cluster. */
 export interface Writing {
   readonly send: Send;
+  /** How long a transaction that fails quickly is sent again. */
+  readonly timeoutMs: number;
+  /** The keys that the user has selected, which include those of all steps. */
+  readonly targets: readonly Target[];
   /** The revision at which the steps were compared with the keys. */
   readonly comparedAt: number;
   /**
@@ -35,9 +48,9 @@ interface TxnJson {
 }
 
 export const TOO_LARGE = 413;
-const SENDS_MAX = 3;
-/** The wait after a node has refused a transaction for now. */
-const REFUSAL_PAUSE_MS = 500;
+/** One copy can take the whole timeout, as when its node is frozen. */
+const SENDS_MIN = 3;
+const RETRY_PAUSE_MS = 500;
 
 /**
  * Resolves to the revision of the write, or to null if a key has changed since the comparison. If
@@ -50,28 +63,36 @@ export async function commit(
 ): Promise<number | null> {
   /** The error of a copy that may have been applied, or may yet be. */
   let doubt: unknown = null;
+  const retriesEndAt = performance.now() + writing.timeoutMs;
   for (let sends = 1; ; sends++) {
     let failure: unknown = null;
     try {
       const { succeeded, revision } = (await writing.send("POST", "/v1/txn", txn)) as TxnJson;
       if (succeeded) return revision;
       doubt ??= writing.doubtOfConflict ?? null;
-      if (doubt === null) return null;
     } catch (error) {
       failure = error;
       if (isUnknown(error)) doubt = error;
-      else if (mayPassLater(txn, error)) await pause(REFUSAL_PAUSE_MS);
-      else if (doubt === null) throw error;
     }
-    try {
-      const until = await awaitEarlierWrites(writing.send, steps);
-      const revision = doubt === null ? null : await findApplied(writing, steps, until);
-      if (revision !== null || failure === null) return revision;
-    } catch {
-      throw doubt ?? failure;
-    }
+    const applied = doubt === null ? null : await appliedOrThrow(writing, steps, doubt);
+    if (applied !== null || failure === null) return applied;
     const mayRepeat = isUnknown(failure) || mayPassLater(txn, failure);
-    if (!mayRepeat || sends === SENDS_MAX) throw doubt ?? failure;
+    const hasTime = sends < SENDS_MIN || performance.now() < retriesEndAt;
+    if (!mayRepeat || !hasTime) throw doubt ?? failure;
+    await pause(RETRY_PAUSE_MS);
+  }
+}
+
+/** Resolves to the revision that has applied the steps, or to null. Rejects if it cannot tell. */
+async function appliedOrThrow(
+  writing: Writing,
+  steps: readonly Step[],
+  doubt: unknown,
+): Promise<number | null> {
+  try {
+    return await findApplied(writing, steps, await awaitEarlierWrites(writing.send, steps));
+  } catch {
+    throw doubt;
   }
 }
 
@@ -110,38 +131,47 @@ function awaitEarlierWrites(send: Send, steps: readonly Step[]): Promise<number>
 
 /** Resolves to the revision up to `until` that has applied the steps, or to null if none has. */
 async function findApplied(
-  { send, comparedAt, revisionsOf }: Writing,
+  writing: Writing,
   steps: readonly Step[],
   until: number,
 ): Promise<number | null> {
+  const { send, comparedAt, revisionsOf } = writing;
   // The transaction changes all its keys, so the history of any one has its revision. A watch takes
   // only a name that is text.
   const witness = steps.find(({ key }) => /^[ -~]+$/.test(key)) ?? steps[0];
   if (witness === undefined || until === comparedAt) return null;
-  for await (const revision of revisionsOf(witness.key, { since: comparedAt, until })) {
-    if (await hasApplied(send, steps, revision)) return revision;
+  const { key, modRevision } = witness;
+  for await (const revision of revisionsOf(key, { since: comparedAt, until })) {
+    const { value: earlier } = await statesAt(send, [key], revision - 1).next();
+    const hasHeld = (earlier?.modRevision ?? 0) === modRevision;
+    if (hasHeld && (await isChangeOf(writing, steps, revision))) return revision;
     // Only the condition that a key is missing can hold again after a change.
-    if (witness.modRevision > 0) break;
+    if (modRevision > 0) break;
   }
   return null;
 }
 
-async function hasApplied(send: Send, steps: readonly Step[], revision: number): Promise<boolean> {
-  for await (const [step, state] of withStates(send, steps, revision)) {
-    const isWritten = state?.modRevision === revision && state.value === step.value;
-    if (step.action === "delete" ? state !== null : !isWritten) return false;
+/**
+ * Whether a revision has made these changes in the targets, and no others. A colleague's push can
+ * write the same files and one more, which an undo of that revision would delete.
+ */
+async function isChangeOf(
+  { send, targets }: Writing,
+  steps: readonly Step[],
+  revision: number,
+): Promise<boolean> {
+  const unseen = new Map(steps.map((step) => [step.key, step]));
+  for (const target of targets) {
+    const states = [revision - 1, revision].map((at) => keysAt(send, { ...target, revision: at }));
+    for await (const [old = null, left = null] of joined(states)) {
+      if (!isChangedBy(revision, old, left)) continue;
+      const step = unseen.get((old ?? left)?.key ?? "");
+      if (step === undefined || step.modRevision !== (old?.modRevision ?? 0)) return false;
+      if (left?.value !== (step.action === "delete" ? undefined : step.value)) return false;
+      unseen.delete(step.key);
+    }
   }
-  const deletes = steps.filter(({ action }) => action === "delete");
-  for await (const [step, state] of withStates(send, deletes, revision - 1)) {
-    if (state?.modRevision !== step.modRevision) return false;
-  }
-  return true;
-}
-
-async function* withStates(send: Send, steps: readonly Step[], revision: number) {
-  const keys = steps.map(({ key }) => key);
-  const states = statesAt(send, keys, revision);
-  for (const step of steps) yield [step, (await states.next()).value ?? null] as const;
+  return unseen.size === 0;
 }
 
 /** Resolves to the steps whose conditions do not hold now. */

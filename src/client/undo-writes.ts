@@ -1,7 +1,21 @@
 /** Writes the steps of an undo, and leaves out the keys that the cluster refuses. */
-import type { Failure, Send, SkipReason, Step, Steps } from "./undo.ts";
+import {
+  type Failure,
+  isResultOf,
+  type Send,
+  type SkipReason,
+  statesAt,
+  type Step,
+  type Steps,
+} from "./undo.ts";
 import { changedSteps, commit, dryRun, isUnknown, TOO_LARGE, type Writing } from "./undo-commit.ts";
-import { asOneTransaction, batchesOf, byRank, transactionOf } from "./undo-transactions.ts";
+import {
+  asOneTransaction,
+  BATCH_CHANGES_MAX,
+  batchesOf,
+  byRank,
+  transactionOf,
+} from "./undo-transactions.ts";
 
 /** `lease_denied` means that the key's lease has other keys, which the user may not write. */
 export type StepResult = "done" | "too_large" | "lease_denied" | SkipReason;
@@ -15,8 +29,8 @@ export interface Outcome {
 
 type Refusal = "changed" | "too_large" | "lease_denied" | "lease_ended";
 
-/** How often steps are sent again whose conflict is gone: a key was created, and deleted again. */
-const PASSING_CONFLICTS_MAX = 10;
+/** After this many conflicts, others write the keys too often for one transaction. */
+const CONFLICTS_MAX = 6;
 
 /**
  * Writes the steps, and yields the outcome of each. With `isAtomic`, steps that fit one transaction
@@ -44,30 +58,37 @@ function rankOf({ bytes, currentBytes, addedTtls }: Step): number {
 
 /**
  * After a refusal, it drops the keys that caused it, and sends the rest as one transaction. It
- * halves the steps only if no key is the cause, as when there is no space for all at once.
+ * divides the steps only if the conflicts do not end, or if no key is the cause, as when there is
+ * no space for all at once.
  */
 async function* applyTogether(
   writing: Writing,
   steps: readonly Step[],
 ): AsyncGenerator<Outcome, void> {
-  let passingConflicts = 0;
-  for (let rest = steps; rest.length > 0; ) {
+  let rest = steps;
+  for (let conflicts = 0; rest.length > 0 && conflicts < CONFLICTS_MAX; ) {
     const result = await write(writing, rest);
     if (typeof result === "number") {
       for (const step of rest) yield { step, result: "done", revision: result };
       return;
     }
-    const refused = new Set(result === null ? [] : await causesOf(result, writing.send, rest));
-    if (result !== null && refused.size > 0) {
-      for (const step of refused) yield { step, result };
-      rest = rest.filter((step) => !refused.has(step));
-    } else if (result !== "changed" || ++passingConflicts > PASSING_CONFLICTS_MAX) {
-      const half = Math.ceil(rest.length / 2);
-      yield* applyTogether(writing, rest.slice(0, half));
-      yield* applyTogether(writing, rest.slice(half));
-      return;
-    }
+    if (result === null) break;
+    const refused = new Set(await causesOf(result, writing.send, rest));
+    // A conflict can be gone again, if a key was created and then deleted.
+    if (result === "changed") conflicts++;
+    else if (refused.size === 0) break;
+    const missed = result === "changed" ? stillNeeded(writing.send, [...refused]) : refused;
+    for await (const step of missed) yield { step, result };
+    rest = rest.filter((step) => !refused.has(step));
   }
+  if (rest.length === 0) return;
+  for await (const part of partsOf(rest)) yield* applyTogether(writing, part);
+}
+
+function partsOf(steps: readonly Step[]): AsyncIterable<readonly Step[]> | (readonly Step[])[] {
+  if (steps.length > BATCH_CHANGES_MAX) return batchesOf(steps);
+  const half = Math.ceil(steps.length / 2);
+  return [steps.slice(0, half), steps.slice(half)];
 }
 
 /** Resolves to the revision of the write, or to null if several steps do not fit at once. */
@@ -89,6 +110,13 @@ async function write(writing: Writing, steps: readonly Step[]): Promise<number |
     if (status === TOO_LARGE) return "too_large";
     throw error;
   }
+}
+
+/** Leaves out the steps that another client has done meanwhile, such as with the same undo. */
+async function* stillNeeded(send: Send, steps: readonly Step[]): AsyncGenerator<Step, void> {
+  const keys = steps.map(({ key }) => key);
+  const states = statesAt(send, keys);
+  for (const step of steps) if (!isResultOf(step, (await states.next()).value ?? null)) yield step;
 }
 
 function withoutLease(step: Step): Step {

@@ -152,17 +152,18 @@ export async function* keysAt(
   }
 }
 
-/** Yields the state of each of the keys at a revision, or null for a key that did not exist. */
+/** Yields the state of each of the keys, now or at a revision. A missing key is null. */
 export async function* statesAt(
   send: Send,
   keys: readonly string[],
-  revision: number,
+  revision?: number,
 ): AsyncGenerator<KeyState | null, void, void> {
+  const path = revision === undefined ? "/v1/batch/get" : `/v1/batch/get?revision=${revision}`;
   for (let [from, count] = [0, PAGE_KEYS]; from < keys.length; ) {
     const page = keys.slice(from, from + count);
     const body = { keys: page.map((key) => ({ key: btoa(key), encoding: "base64" })) };
     try {
-      const found = await send("POST", `/v1/batch/get?revision=${revision}`, body);
+      const found = await send("POST", path, body);
       for (const item of (found as { items: (ItemJson | null)[] }).items) {
         yield item && stateOf(item);
       }
@@ -197,14 +198,30 @@ export async function* stepsOfChange(
   { withCurrentValues = false, onKey = () => {} }: ChangeOptions = {},
 ): AsyncGenerator<Step, void, void> {
   for await (const [old = null, left = null, now = null] of joined([before, after, current])) {
-    const isTouched = left === null ? old !== null : left.modRevision === revision;
-    if (!isTouched) continue;
+    if (!isChangedBy(revision, old, left)) continue;
     onKey();
     const step = stepOf(old, now, false);
     if (step === null) continue;
     if (step.action !== "skip" && !isSameState(left, now)) yield skipOf(step, "changed");
     else yield withCurrentValues ? withCurrentValue(step, now) : step;
   }
+}
+
+/** Whether a revision has written or deleted a key, given its states just before and after. */
+export function isChangedBy(
+  revision: number,
+  old: KeyState | null,
+  left: KeyState | null,
+): boolean {
+  return left === null ? old !== null : left.modRevision === revision;
+}
+
+/** Whether a key is in the state that a step would give it. */
+export function isResultOf({ action, value, lease }: Step, now: KeyState | null): boolean {
+  if (action === "delete" || now === null) return action === "delete" && now === null;
+  return (
+    now.value === value && (lease === "keep" ? now.lease !== null : isSameLease(lease, now.lease))
+  );
 }
 
 /** Yields the states of each key in several ordered streams. Null stands for a missing key. */

@@ -180,4 +180,6 @@ test("a large write is one row too, even if it alternates with deletes", async (
     "delete rows/1",
     "put rows/b v",
   ]);
+  const withValues = await table("history", "--prefix", "rows/old/", "--prev");
+  expect(withValues.stdout.match(/it was v/g)).toHaveLength(6);
 });

@@ -93,6 +93,15 @@ test("a conflict after the preview leaves the other keys in one revision", async
   expect([code, await revisionOf(cli), await keysOf(cli, "c/")]).toEqual([6, change + 2, theirs]);
 });
 
+test("keys that a colleague takes back after the preview are done", async () => {
+  await setKeys(cli, "both/", { a: "1", b: "1", c: "1" });
+  const change = await setKeys(cli, "both/", { a: "2", b: null, c: "2", d: "2" });
+  const answer = () => setKeys(cli, "both/", { a: "1", b: "1", d: null }).then(() => "y");
+  const { code, stdout } = await cli.call(["undo", "both/", "--change", `${change}`], { answer });
+  expect([code, JSON.parse(stdout)]).toMatchObject([0, { updated: 1, skipped: 0 }]);
+  expect(await keysOf(cli, "both/")).toEqual({ a: "1", b: "1", c: "1" });
+});
+
 test("only the selected keys of the change return, and --all-keys selects all", async () => {
   const change = await setKeys(cli, "", { "one/a": "1", "two/a": "1", "three/a": "1" });
   await setKeys(cli, "two/", { b: "theirs" });

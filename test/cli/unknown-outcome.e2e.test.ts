@@ -111,8 +111,13 @@ describe.for(["push", "copy", "undo"])("%s", (name) => {
   test("a transaction that was lost or refused for now is sent again", async () => {
     const { wanted, before, run } = await prepare();
     const busy = { code: "OVERLOADED", error: "busy", outcome: "not_applied", retryable: true };
-    const { code, sent, keys } = await run([() => {}, () => [503, busy]]);
-    expect([code, sent.length, keys, await revisionOf(cli)]).toEqual([0, 3, wanted, before + 1]);
+    const { code, sent, keys } = await run([
+      () => {},
+      () => [503, busy],
+      () => [502, ""],
+      () => {},
+    ]);
+    expect([code, sent.length, keys, await revisionOf(cli)]).toEqual([0, 5, wanted, before + 1]);
   });
 
   test("a late first copy is not taken for a conflict", async () => {
@@ -134,6 +139,15 @@ describe.for(["push", "copy", "undo"])("%s", (name) => {
     expect(await revisionOf(cli)).toBe(before + 1);
   });
 
+  test("nor is one that makes the same changes and one more", async () => {
+    const { wanted, prefix, before, run } = await prepare();
+    const theirs = { ...many(null), ...wanted, extra: "theirs" };
+    const { code, undo } = await run([() => setKeys(cli, prefix, theirs)]);
+    // An undo finds its keys in their earlier state.
+    expect([code, undo ?? null]).toEqual([name === "undo" ? 0 : 1, null]);
+    expect(await revisionOf(cli)).toBe(before + 1);
+  });
+
   test.for(["cut", "compacted", "lost again", "refused"])("it exits with 4 if %s", async (why) => {
     const { run } = await prepare();
     let isCut = false;
@@ -147,14 +161,10 @@ describe.for(["push", "copy", "undo"])("%s", (name) => {
     const faults = {
       cut: [(forward) => forward().then(() => void (isCut = true))],
       compacted: [(forward) => forward().then(compact)],
-      "lost again": Array(3).fill(() => {}),
+      "lost again": Array(100).fill(() => {}),
       refused: [() => {}, () => [507, full]],
     };
-    const { code, stderr } = await run(
-      faults[why],
-      () => isCut,
-      why === "cut" ? ["--timeout", "4s"] : [],
-    );
+    const { code, stderr } = await run(faults[why], () => isCut, ["--timeout", "4s"]);
     expect([code, stderr]).toEqual([4, expect.stringContaining("may have been applied")]);
     expect(stderr).toContain("which also reverts later writes");
     expect(stderr).not.toMatch(/nothing was|not applied/);
@@ -173,6 +183,12 @@ describe.for(["push", "copy", "undo"])("%s", (name) => {
     expect([result.code, result.keys]).toEqual([3, old]);
     expect(result.stderr).toContain("upgrade it, or add --no-atomic");
   });
+});
+
+test("a proxy's refusal of a long transaction names --no-atomic", async () => {
+  const { url } = await proxyWith([() => [413, "too large"]]);
+  const { code, stderr } = await cli.call(["copy", "source/", "refused/", "--yes", "-e", url]);
+  expect([code, stderr]).toEqual([3, expect.stringContaining("or add --no-atomic")]);
 });
 
 test("the client and `quorate txn` send a long transaction once, without a key", async () => {

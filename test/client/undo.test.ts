@@ -96,6 +96,22 @@ test("keys modified after planning are skipped and reported, and the rest restor
   expect(await contents("c/")).toHaveLength(201);
 });
 
+test("an undo beside constant writes to its keys ends in batches", async () => {
+  await fill("busy/", 1_000);
+  const good = now();
+  await send("DELETE", "/v1/kv?prefix=busy/");
+  let conflicts = 0;
+  // A colleague writes during each transaction that is longer than a batch.
+  const racing = async (method, path, body) => {
+    if (body.compare?.length > 128) await put(`busy/${conflicts++}`, "theirs");
+    return send(method, path, body);
+  };
+  const steps = await plan("busy/", good);
+  const outcomes = await Array.fromAsync(applySteps({ send: racing }, () => steps));
+  expect(conflicts).toBeLessThan(10);
+  expect(outcomes.filter(({ result }) => result === "done")).toHaveLength(1_000 - conflicts);
+});
+
 test("after a failure between two batches, the next run writes only what remains", async () => {
   await fill("i/", 1_100);
   const good = now();

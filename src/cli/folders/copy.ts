@@ -82,9 +82,11 @@ export async function copy(
       reason === "leased" || reason === "maybe_lock" || job.blockingLocks.has(key),
     refusalToDivide: mustMoveAll(job) ? incompleteMoveError() : undefined,
   };
+  const prefixes = flags.move ? [job.sourcePrefix, job.prefix] : [job.prefix];
   return writePrefix(comparison, {
     ...job,
     session,
+    targets: prefixes.map((prefix) => ({ prefix })),
     name: flags.move ? "move" : "copy",
     source: given.source,
     diffLabel: oneLine(given.source),

@@ -49,6 +49,7 @@ export async function push(
   return writePrefix(comparison, {
     ...job,
     given,
+    targets: [{ prefix: job.prefix }],
     name: "push",
     source: given.folder,
     diffLabel: "file",

@@ -1,7 +1,7 @@
 /** The stages that `push` and `copy` share after their comparison: confirm, write and report. */
-import { QuorateError } from "../../client/error.ts";
+import { QuorateError, withMessage } from "../../client/error.ts";
 import { TXN_ITEMS_MAX, TXN_JSON_BYTES_MAX, isLongTxn } from "../../client/txn-limits.ts";
-import type { Send, Step, Steps } from "../../client/undo.ts";
+import type { Send, Step, Steps, Target } from "../../client/undo.ts";
 import { changedSteps, commit, dryRun, isUnknown, type Writing } from "../../client/undo-commit.ts";
 import {
   asOneTransaction,
@@ -14,7 +14,7 @@ import {
 } from "../../client/undo-transactions.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import type { Progress } from "../progress.ts";
-import { saveSteps } from "../saved-steps.ts";
+import { keepSteps, saveSteps } from "../saved-steps.ts";
 import type { Session } from "../session.ts";
 import {
   approve,
@@ -32,7 +32,7 @@ import {
 } from "../step-preview.ts";
 import { senderOf, writingOf } from "../step-writing.ts";
 import { adviceAfterStop, undoAdvice, type Written } from "../undo/advice.ts";
-import { formatSize, pluralize } from "../units.ts";
+import { pluralize } from "../units.ts";
 
 export interface WriteFlags {
   readonly delete?: boolean;
@@ -76,6 +76,8 @@ interface Job {
   readonly given: Destination;
   /** The prefix of `given`, as a byte string. */
   readonly prefix: string;
+  /** The prefixes that it writes. */
+  readonly targets: readonly Target[];
   readonly name: "push" | "copy" | "move";
   /** The folder or the prefix that the values come from. */
   readonly source: string;
@@ -90,10 +92,14 @@ export async function writePrefix(comparison: Comparison, job: Job): Promise<num
   const { flags, progress } = job;
   // A preview lists all changes, even if they do not fit.
   const refusal = flags.dryRun === true ? null : refusalToDivide(job, comparison);
-  const steps = refusal === null ? comparison.steps() : whileFitting(comparison.steps(), refusal);
-  const saved = await saveSteps(steps).finally(() => progress.end());
+  const compare = (): AsyncGenerator<Step, void> =>
+    refusal === null ? comparison.steps() : whileFitting(comparison.steps(), refusal);
+  // Comparing again later would fail once the first writes have compacted the revision.
+  const saved = await saveSteps(compare())
+    .then((steps) => steps ?? keepSteps(compare()))
+    .finally(() => progress.end());
   try {
-    const readSteps = (): Steps => saved ?? comparison.steps();
+    const readSteps = (): Steps => saved;
     const changesMax = flags.atomic ? TXN_ITEMS_MAX : BATCH_CHANGES_MAX;
     const whole = await asOneTransaction(readSteps(), changesMax);
     const changes = { ...comparison, readSteps, whole };
@@ -104,7 +110,7 @@ export async function writePrefix(comparison: Comparison, job: Job): Promise<num
     await report(job, changes, written);
     return await exitCodeOf(changes);
   } finally {
-    saved?.close();
+    saved.close();
   }
 }
 
@@ -112,7 +118,7 @@ export async function writePrefix(comparison: Comparison, job: Job): Promise<num
 function refusalToDivide({ flags }: Job, comparison: Comparison): CommandError | null {
   if (comparison.refusalToDivide !== undefined) return comparison.refusalToDivide;
   if (!flags.atomic) return null;
-  const limit = `${TXN_ITEMS_MAX} changes and ${formatSize(TXN_JSON_BYTES_MAX)} in base64`;
+  const limit = `${TXN_ITEMS_MAX} changes and ${TXN_JSON_BYTES_MAX / 2 ** 20} MiB in base64`;
   const text = `the changes do not fit one transaction, which holds ${limit}`;
   return new CommandError(`${text}: add --no-atomic`, EXIT.failed);
 }
@@ -213,9 +219,9 @@ function rankOf({ action, bytes, currentBytes }: Step): number {
 }
 
 async function write(job: Job, changes: Changes, signal: AbortSignal): Promise<Written> {
-  const { session, given, progress } = job;
+  const { session, given, targets, progress } = job;
   const { whole, readSteps, revision: comparedAt } = changes;
-  const writing = writingOf(session, { comparedAt, signal, isDivisible: isLongTxn });
+  const writing = writingOf(session, { targets, comparedAt, signal, isDivisible: isLongTxn });
   const revisions: number[] = [];
   const written = (): Written => {
     const before = revisions[0] === undefined ? comparedAt : revisions[0] - 1;
@@ -232,13 +238,20 @@ async function write(job: Job, changes: Changes, signal: AbortSignal): Promise<W
     return written();
   } catch (error) {
     progress.end();
-    if (revisions.length === 0 && !isUnknown(error)) throw error;
+    if (revisions.length === 0 && !isUnknown(error)) throw withSpaceAdvice(job, error);
     const state = total === 0 ? "was not confirmed" : `stopped after ${pluralize(total, "key")}`;
     const undo = adviceAfterStop(written(), "undo", isUnknown(error));
     session.warn(`the ${job.name} ${state}: run it again, or ${undo}`);
     const isRefusal = error instanceof QuorateError || error instanceof CommandError;
     throw isRefusal && !isUnknown(error) ? new CommandError(error.message, EXIT.partly) : error;
   }
+}
+
+/** The cluster's quota counts the puts of a transaction before its deletes. */
+function withSpaceAdvice({ name, flags }: Job, error: unknown): unknown {
+  const isFull = error instanceof QuorateError && error.code === "NO_SPACE";
+  if (!isFull || name !== "move" || !flags.atomic) return error;
+  return withMessage(error, `${error.message}; with --no-atomic, a large move needs less space`);
 }
 
 /** Resolves to the revision of the write. */

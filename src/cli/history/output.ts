@@ -56,7 +56,11 @@ export async function printHistory(
   const keepsLast = limit !== undefined && since === undefined;
   let rows: Row[] = [];
   let total = 0;
-  reading: for await (const group of rowsOf(source.changes, isShown, isTable && !diff)) {
+  reading: for await (const group of rowsOf(
+    source.changes,
+    isShown,
+    isTable && !diff && !previous,
+  )) {
     for (const row of group) {
       rows.push(row);
       if (keepsLast && rows.length > 2 * limit) rows = rows.slice(-limit);

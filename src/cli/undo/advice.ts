@@ -21,7 +21,7 @@ export interface UndoAdvice {
   readonly text: string;
 }
 
-const LATER_WRITES = "also reverts later writes to these keys";
+const LATER_WRITES = "also reverts later writes to all keys that it selects";
 
 /** `verb` is "undo" or "revert", and `name` is the command that has written. */
 export async function undoAdvice(

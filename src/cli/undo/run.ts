@@ -89,14 +89,15 @@ function planOf({ send, targets, source, flags }: Undo, readSteps: () => Steps):
 }
 
 async function write(job: Undo, readSteps: () => Steps, signal: AbortSignal): Promise<number> {
-  const { session, flags, source, before, selection } = job;
+  const { session, flags, source, targets, before, selection } = job;
   const { output, warn } = session;
   const progress = new Progress(new Output(process.stderr));
   const counts = noCounts();
   const revisions: number[] = [];
   const written = { revisions, before, commandFor: selection.commandFor };
   const subject = `${flags.change === undefined ? "to" : "of"} ${source.label}`;
-  const writing = writingOf(session, { comparedAt: before, signal, isDivisible: exceedsBatch });
+  const options = { targets, comparedAt: before, signal, isDivisible: exceedsBatch };
+  const writing = writingOf(session, options);
   const outcomes = applySteps(writing, readSteps, { isAtomic: flags.atomic });
   let isPartial = false;
   try {

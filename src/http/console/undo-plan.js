@@ -78,7 +78,7 @@ export async function* applyPlan(plan, signal) {
   const readSteps = () => (plan.hasValues ? plan.steps : stepsWithValues(plan, signal));
   let revision;
   try {
-    for await (const outcome of applySteps(writingOf(plan.present, signal), readSteps)) {
+    for await (const outcome of applySteps(writingOf(plan, signal), readSteps)) {
       revision = outcome.revision ?? revision;
       yield outcome;
     }

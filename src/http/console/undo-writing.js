@@ -9,10 +9,14 @@ import { changesIn } from "./watch.js";
 const QUICK_BYTES_MAX = 256 * 1024;
 /** Ends a watch during an outage. A working one reports its progress every 10 seconds. */
 const WATCH_MS_MAX = 15_000;
+/** How long a transaction that fails quickly is sent again. */
+const RETRIES_MS = 5_000;
 
-export function writingOf(comparedAt, signal) {
+export function writingOf({ target, present }, signal) {
   return {
-    comparedAt,
+    targets: [target],
+    timeoutMs: RETRIES_MS,
+    comparedAt: present,
     doubtOfConflict: noResponse({ isWrite: true }),
     send(method, path, body) {
       // Checked between requests, so that every write that was sent is counted.

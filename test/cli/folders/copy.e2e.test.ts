@@ -130,6 +130,19 @@ test("a copy stops reading once it cannot fit, and in batches needs little memor
   for (const prefix of [from, to]) await cli.call(["del", "--prefix", prefix]);
 });
 
+test("without a temporary directory, a large copy outlasts a compaction", async () => {
+  const { from, to } = await prefixes({});
+  for (let at = 0; at < 20; at++) await setKeys(cli, from, { [at]: "v".repeat(1_000_000) });
+  const { url } = await faultyLink(cli.endpoints, async (_request, body) => {
+    if (!body.includes('"mod_revision":0')) return;
+    await post(cli, "/v1/admin/compact", { revision: await setKeys(cli, "other/", { a: "1" }) });
+  });
+  const args = ["copy", from, to, "--yes", "--no-atomic", "-e", url];
+  const { code, stdout } = await cli.run(args, { env: { TMPDIR: "/nonexistent" } });
+  expect([code, stdout]).toEqual([0, expect.stringContaining('"created":20')]);
+  for (const prefix of [from, to]) await cli.call(["del", "--prefix", prefix]);
+});
+
 test("push has --exit-code too, and its raw output has seven columns", async () => {
   const args = ["push", writeFiles(temporaryFolder(), { a: "1" }), "pushed/"];
   expect((await cli.call([...args, "--dry-run", "--exit-code"])).code).toBe(1);

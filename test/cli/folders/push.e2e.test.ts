@@ -4,6 +4,7 @@ import { mkdirSync, readdirSync, symlinkSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { respond, serve } from "../../client/scripted-node.ts";
 import { CliFixture } from "../fixture.ts";
 import { printed } from "../run.ts";
 import { type Files, filesOf, keysOf, putLock, revisionOf, setKeys, writeFiles } from "./files.ts";
@@ -244,6 +245,19 @@ test("--no-atomic writes batches of 128, and its undo has a warning", async () =
   expect(stdout).toContain("also reverts later writes");
   const { stderr } = await push(folderOf(many(300, "2")), "batches/", "--no-atomic");
   expect(stderr).toContain("also reverts later writes");
+});
+
+test("a small push that a proxy refuses as too large is not applied", async () => {
+  const url = await serve((response, body) => {
+    if (body.length > 2_000) return void response.writeHead(413).end("too large");
+    const { method, url: path } = response.req;
+    const content = body !== "" && { body, headers: { "content-type": "application/json" } };
+    void fetch(cli.endpoints + path, { method, ...content }).then(async (result) => {
+      respond(response, await result.json(), result.status);
+    });
+  });
+  const { code, stderr } = await push(folderOf(many(50, "1")), "proxied/", "-e", url);
+  expect([code, stderr]).toEqual([3, expect.stringContaining("raise its limit")]);
 });
 
 test("--no-atomic deletes last, and prints the undo if it stops halfway", async () => {

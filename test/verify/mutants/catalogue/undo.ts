@@ -71,4 +71,18 @@ export const undo: readonly Mutation[] = [
     ],
     tests: ["test/core/kv/usage-model.test.ts"],
   },
+  {
+    id: "N7-undo-overwrites-later-value",
+    breaks: "The undo of one change also restores a key that has changed since.",
+    edits: [{ file: steps, from: " && !isSameState(left, now))", to: " && left === undefined)" }],
+    tests: ["test/client/undo-change.test.ts"],
+  },
+  {
+    id: "N7-undo-touches-other-keys",
+    breaks: "The undo of one change also covers the keys that it has not written.",
+    edits: [
+      { file: steps, from: "    if (!isChangedBy(revision, old, left)) continue;\n", to: "" },
+    ],
+    tests: ["test/client/undo-change.test.ts"],
+  },
 ];
