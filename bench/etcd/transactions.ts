@@ -61,8 +61,9 @@ function quorateWrites(names: readonly string[], folder: string): Record<string,
   return {
     HTTP: (url, prefix) => post(`${url}/v1/txn`, txnOf(prefix)),
     async client(url, prefix) {
-      await using client = new QuorateClient({ endpoints: [url] });
-      assert((await client.txn(txnOf(prefix))).succeeded);
+      const client = new QuorateClient({ endpoints: [url] });
+      const { succeeded } = await client.txn(txnOf(prefix)).finally(() => client.close());
+      assert(succeeded);
     },
     async push(url, prefix) {
       const args = ["--import", PRINT_PEAK, QUORATE_PROGRAM, "push", folder, prefix, "--yes"];
@@ -89,9 +90,9 @@ async function costOf(cluster: ServerCluster, write: Write, prefix: string): Pro
   return { ms, nodeMiB: Math.max(...growths), ownMiB };
 }
 
-function rangeOf(values: readonly number[], digits = 0): string {
+function rangeOf(values: readonly number[]): string {
   const [middle, low, high] = [median(values), Math.min(...values), Math.max(...values)];
-  return `${middle.toFixed(digits)} (${low.toFixed(digits)} to ${high.toFixed(digits)})`;
+  return `${middle.toFixed(2)} (${low.toFixed(2)} to ${high.toFixed(2)})`;
 }
 
 /** Resolves to the cells of one row. The first round, on new nodes, counts too. */
@@ -111,15 +112,15 @@ async function measure(write: Write, peerWrite: Write): Promise<readonly string[
     await Promise.all([quorate.stop(), etcd.stop()]);
   }
   const ratios = own.map(({ ms }, round) => ms / (peer[round]?.ms ?? Number.NaN));
-  const times = [own, peer].map((costs) => rangeOf(costs.map(({ ms }) => ms)));
+  const times = [own, peer].map((costs) => median(costs.map(({ ms }) => ms)).toFixed(0));
   const growths = [own, peer].map((costs) => Math.max(...costs.map(({ nodeMiB }) => nodeMiB)));
   const ownMiB = Math.max(...own.map((cost) => cost.ownMiB));
   const memory = growths.map((mib) => mib.toFixed(0)).join(" / ");
-  return [...times, rangeOf(ratios, 2), memory, ownMiB === 0 ? "" : ownMiB.toFixed(0)];
+  return [...times, rangeOf(ratios), memory, ownMiB === 0 ? "" : ownMiB.toFixed(0)];
 }
 
 prepareAll(["etcd"]);
-console.info("|Keys, interface|Quorate, ms|etcd, ms|Ratio|Growth of a node, MiB|Command, MiB|");
+console.info("|Figure|Quorate, ms|etcd, ms|Ratio|Growth of a node, MiB|Command, MiB|");
 for (const count of COUNTS) {
   const names = Array.from({ length: count }, (_, at) => `service-${at}.yaml`);
   const folder = mkdtempSync(join(tmpdir(), "quorate-bench-"));
@@ -127,7 +128,9 @@ for (const count of COUNTS) {
     for (const name of names) writeFileSync(join(folder, name), VALUE);
     for (const [name, write] of Object.entries(quorateWrites(names, folder))) {
       const cells = await measure(write, etcdWrite(names));
-      console.info(`|${count.toLocaleString("en")}, ${name}|${cells.join("|")}|`);
+      console.info(
+        `|Transaction of ${count.toLocaleString("en")} keys: ${name}|${cells.join("|")}|`,
+      );
     }
   } finally {
     rmSync(folder, { recursive: true });
