@@ -25,6 +25,7 @@ test("put, get and del print JSON in a pipe", async () => {
     key: "color",
     deleted: true,
     revision: Number(set["revision"]) + 2,
+    undo: `quorate undo --exact color --change ${Number(set["revision"]) + 2}`,
   });
   expect(printed(await fixture.call(["del", "color"]))).toMatchObject({ deleted: false });
 });
