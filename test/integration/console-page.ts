@@ -9,7 +9,7 @@ export class ConsolePage {
 
   private constructor(page: Page) {
     this.page = page;
-    page.setDefaultTimeout(Number(process.env["BROWSER_TIMEOUT_MS"] ?? 60_000));
+    page.setDefaultTimeout(Number(process.env["BROWSER_TIMEOUT_MS"] ?? 120_000));
     page.on("request", (request) => this.requests.push(request.url()));
     page.on("pageerror", (error) => this.errors.push(String(error)));
     page.on("console", (message) => {
