@@ -59,7 +59,7 @@ const RETRY_PAUSE_MS = 500;
 export async function commit(
   writing: Writing,
   steps: readonly Step[],
-  txn: Transaction = transactionOf(steps),
+  txn: Transaction,
 ): Promise<number | null> {
   /** The error of a copy that may have been applied, or may yet be. */
   let doubt: unknown = null;

@@ -58,7 +58,7 @@ export function openAuditLog({ node, path, isStrict, log }: AuditOptions, jobs: 
   const limit = new RateLimit(LIMIT);
   let omitted = 0;
   let reservedChars = 0;
-  function record(entry: AuditRecord): void {
+  function write(entry: AuditRecord): void {
     if (UNAUTHENTICATED_RESULTS.includes(entry.result)) {
       const now = performance.now();
       if (limit.waitMs(entry.client, now) > 0) {
@@ -78,10 +78,9 @@ export function openAuditLog({ node, path, isStrict, log }: AuditOptions, jobs: 
     get lostLines() {
       return sink.lostLines;
     },
-    record,
-    recordAll(records) {
-      if (records.length > PIECE_RECORDS) return recordInPieces(records, { sink, record });
-      for (const each of records) record(each);
+    record(records) {
+      if (records.length > PIECE_RECORDS) return recordInPieces(records, { sink, write });
+      for (const each of records) write(each);
       return null;
     },
     reserve(actions) {
@@ -103,7 +102,7 @@ export function openAuditLog({ node, path, isStrict, log }: AuditOptions, jobs: 
 /** The lines of one large transaction can exceed the buffer, which other requests need too. */
 async function recordInPieces(
   records: readonly AuditRecord[],
-  { sink, record }: { readonly sink: LogSink; readonly record: AuditLog["record"] },
+  { sink, write }: { readonly sink: LogSink; readonly write: (record: AuditRecord) => void },
 ): Promise<void> {
   let waitedMs = 0;
   for (const [at, each] of records.entries()) {
@@ -112,7 +111,7 @@ async function recordInPieces(
       await sleep(BACKLOG_CHECK_MS);
       waitedMs += BACKLOG_CHECK_MS;
     }
-    record(each);
+    write(each);
   }
 }
 

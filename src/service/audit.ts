@@ -39,12 +39,11 @@ export interface AuditRecord extends AuditAction {
 export interface AuditLog {
   /** How many records could not be written. */
   readonly lostLines: number;
-  record(record: AuditRecord): void;
   /**
    * Records a request's actions. If they are many, it records them in pieces, as fast as the log
    * takes them, and returns a promise for the end. The request holds their memory meanwhile.
    */
-  recordAll(records: readonly AuditRecord[]): Promise<void> | null;
+  record(records: readonly AuditRecord[]): Promise<void> | null;
   /** Reserves space for the records of an in-flight write. Returns a function that releases it. */
   reserve(actions: readonly AuditAction[]): () => void;
   /** Throws a ServiceError if the log cannot accept records, so that nothing goes unrecorded. */

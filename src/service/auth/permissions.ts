@@ -103,7 +103,7 @@ export class Permissions {
     // The store may have applied later commands by now.
     const { revision, isReplay = false } = result;
     const outcome = { result: code, revision, isReplay } as const;
-    return this.#recordCommand(actor, auditActionsOf(command, result), outcome);
+    return this.#recordOutcome(actor, auditActionsOf(command, result), outcome);
   }
 
   /** Records a write in the audit log when its outcome is known. */
@@ -125,7 +125,7 @@ export class Permissions {
     } catch (error) {
       if (!(error instanceof ServiceError)) throw error;
       const { revision } = this.#deps.store;
-      await this.#recordCommand(actor, actions, { result: error.code, revision });
+      await this.#recordOutcome(actor, actions, { result: error.code, revision });
       throw error;
     } finally {
       release?.();
@@ -141,7 +141,7 @@ export class Permissions {
     throw refusal;
   }
 
-  #recordCommand(
+  #recordOutcome(
     { author, client }: Actor,
     actions: readonly AuditAction[],
     outcome: Pick<AuditRecord, "result" | "revision" | "isReplay">,
@@ -149,19 +149,12 @@ export class Permissions {
     const { audit } = this.#deps;
     if (audit === null || author === "node") return null;
     const user = author?.user ?? null;
-    return audit.recordAll(actions.map((action) => ({ user, client, ...action, ...outcome })));
+    return audit.record(actions.map((action) => ({ user, client, ...action, ...outcome })));
   }
 
-  #record(
-    { author, client }: Actor,
-    actions: readonly AuditAction[],
-    result: "ok" | ErrorCode,
-  ): void {
-    const { audit, store } = this.#deps;
-    if (audit === null || author === "node") return;
-    const { revision } = store;
-    const user = author?.user ?? null;
-    for (const action of actions) audit.record({ user, client, revision, ...action, result });
+  /** Records a few actions at the current revision. The log takes those at once. */
+  #record(actor: Actor, actions: readonly AuditAction[], result: "ok" | ErrorCode): void {
+    void this.#recordOutcome(actor, actions, { result, revision: this.#deps.store.revision });
   }
 }
 
