@@ -12,6 +12,7 @@
  */
 import type { Core } from "./core.ts";
 import { becomeLeader } from "./leader.ts";
+import type { LeaderLoss } from "./leader-loss.ts";
 import { isVoter } from "./membership.ts";
 import type { MessageOf } from "./message.ts";
 import { isQuorum, tally } from "./quorum.ts";
@@ -26,9 +27,38 @@ import { asTerm, type NodeId } from "./types.ts";
  */
 export function onElectionTimeout(core: Core): void {
   const { role, configuration } = core;
+  core.leaderLoss = null;
+  core.electionTimer.reset(core.now);
   if (role.kind !== "candidate") return startPreVote(core);
   if (isQuorum(configuration, (id) => role.votes.has(id))) startPreVote(core);
-  else requestVotes(core, false);
+  else requestVotes(core, core.otherVoters, false);
+}
+
+/** Sends the requests of an early election when they are due. See leader-loss.ts. */
+export function advanceEarlyElection(core: Core, loss: LeaderLoss): void {
+  if (!core.mayCampaign || core.isWriting) return;
+  // The node's own vote must not break a promise either.
+  loss.postpone(core.mayVoteAt);
+  if (core.now >= loss.askAt) {
+    loss.scheduleRetry(core.now, core.options.random);
+    askEarly(core);
+  }
+  core.requestTick(loss.askAt);
+}
+
+/**
+ * A voter refuses a pre-vote, and ignores a vote, until it has lost the leader too. A repeated
+ * request keeps its round, so that slow responses still count.
+ */
+function askEarly(core: Core): void {
+  const { role, otherVoters } = core;
+  if (role.kind === "precandidate") {
+    const missing = otherVoters.filter((id) => role.votes.get(id) !== true);
+    return requestPreVotes(core, missing);
+  }
+  if (role.kind !== "candidate") return startPreVote(core);
+  const silent = otherVoters.filter((id) => !role.votes.has(id));
+  requestVotes(core, silent, false);
 }
 
 /**
@@ -36,15 +66,18 @@ export function onElectionTimeout(core: Core): void {
  * a new term. A pre-vote changes no state, so the node's own pre-vote needs no disk write.
  */
 function startPreVote(core: Core): void {
-  core.electionTimer.reset(core.now);
   core.round += 1;
   const votes = new Map([[core.id, true]]);
   core.role = { kind: "precandidate", round: core.round, votes };
+  requestPreVotes(core, core.otherVoters);
+  countPreVotes(core, votes);
+}
+
+function requestPreVotes(core: Core, voters: readonly NodeId[]): void {
   const { lastIndex, lastTerm } = core.log;
-  for (const peer of core.otherVoters) {
+  for (const peer of voters) {
     core.send(peer, { type: "preVote", round: core.round, lastIndex, lastTerm });
   }
-  countPreVotes(core, votes);
 }
 
 export function onPreVoteResponse(core: Core, m: MessageOf<"preVoteResponse">): void {
@@ -83,19 +116,25 @@ export function campaign(core: Core, isTransfer: boolean): void {
   core.setHardState(asTerm(core.term + 1), core.id);
   core.role = { kind: "candidate", votes: new Map() };
   core.heardLeaderAt = null;
-  requestVotes(core, isTransfer);
+  core.electionTimer.reset(core.now);
+  requestVotes(core, core.otherVoters, isTransfer);
 }
 
-function requestVotes(core: Core, isTransfer: boolean): void {
-  core.electionTimer.reset(core.now);
+function requestVotes(core: Core, voters: readonly NodeId[], isTransfer: boolean): void {
   const { lastIndex, lastTerm } = core.log;
-  for (const peer of core.otherVoters) {
+  for (const peer of voters) {
     core.sendAfterPersist(peer, { type: "vote", lastIndex, lastTerm, isTransfer });
   }
 }
 
 function countVotes(core: Core, role: Candidate): void {
-  const result = tally(core.configuration, role.votes);
+  const { leaderLoss } = core;
+  const votes = new Map(role.votes);
+  // A lost leader casts no vote, so a split vote is decided without it.
+  if (leaderLoss !== null) votes.set(leaderLoss.leader, false);
+  const result = tally(core.configuration, votes);
   if (result === "won" && core.termIsDurable) becomeLeader(core);
-  else if (result === "lost") core.becomeFollower(core.term);
+  if (result !== "lost") return;
+  core.becomeFollower(core.term);
+  leaderLoss?.scheduleRetry(core.now, core.options.random);
 }

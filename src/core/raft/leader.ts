@@ -28,6 +28,7 @@ const PROBE_BYTES_MAX = 1024;
 
 export function becomeLeader(core: Core): void {
   assert(core.termIsDurable, "cannot lead a term that is not on disk");
+  core.leaderLoss = null;
   const progress = new Map<NodeId, Progress>();
   for (const id of membersOf(core.configuration)) {
     if (id !== core.id) progress.set(id, new Progress(asIndex(core.log.lastIndex + 1), core.now));

@@ -111,6 +111,8 @@ export type Input =
   | { readonly type: "persisted"; readonly write: number }
   /** The peer could not be reached, so messages to it are probably lost. */
   | { readonly type: "unreachable"; readonly peer: NodeId }
+  /** The peer has closed its connection, and no new one could be opened. It may still be alive. */
+  | { readonly type: "disconnected"; readonly peer: NodeId }
   /** A peer that was unreachable has contacted this node. */
   | { readonly type: "reachable"; readonly peer: NodeId }
   /** A large message from the peer is still arriving. */

@@ -4,7 +4,12 @@
  * so the same inputs always give the same result.
  */
 import { unreachable } from "../../lib/assert.ts";
-import { countOwnVote, onPreVoteResponse, onVoteResponse } from "./candidate.ts";
+import {
+  advanceEarlyElection,
+  countOwnVote,
+  onPreVoteResponse,
+  onVoteResponse,
+} from "./candidate.ts";
 import type { MemberChange } from "./change.ts";
 import { awaitCommit } from "./commit-notification.ts";
 import { Core } from "./core.ts";
@@ -13,6 +18,8 @@ import {
   mayVote,
   onAppend,
   onCommit,
+  onContact,
+  onDisconnected,
   onFollowerTick,
   onHeartbeat,
   onPreVote,
@@ -68,6 +75,7 @@ export class Raft {
     core.now = now;
     this.dispatch(input);
     if (core.recovering !== null) finishRecovery(core);
+    if (core.leaderLoss !== null) advanceEarlyElection(core, core.leaderLoss);
     this.noteContact(role);
   }
 
@@ -87,6 +95,7 @@ export class Raft {
       case "tick":
         return this.onTick();
       case "message":
+        onContact(core, input.message.from);
         return this.onMessage(input.message);
       case "persisted":
         core.persisted(input.write);
@@ -94,10 +103,13 @@ export class Raft {
       case "unreachable":
         if (core.role.kind === "leader") onUnreachable(core.role, input.peer);
         return;
+      case "disconnected":
+        return onDisconnected(core, input.peer);
       case "reachable":
         if (core.role.kind === "leader") onReachable(core, core.role, input.peer);
         return;
       case "arriving":
+        onContact(core, input.peer);
         return onArriving(core, input.peer);
       case "readIndex":
         return onReadIndex(core, input.term, input.index);

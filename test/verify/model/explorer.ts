@@ -45,6 +45,8 @@ export interface ExplorerOptions extends Omit<NodeModelOptions, "heartbeats"> {
   readonly bounds: Bounds;
   /** The initial contents of the disks. */
   readonly disks: readonly Disk[];
+  /** Whether an election may also start because the connection to a leader has ended. */
+  readonly endsConnections: boolean;
 }
 
 /** The result and statistics of an exploration. */
@@ -73,6 +75,7 @@ const TIME_CHECK_STATES = 1_024;
 
 export class Explorer {
   private readonly bounds: Bounds;
+  private readonly endsConnections: boolean;
   private readonly model: NodeModel;
   private readonly table = new StateTable(6);
   /** How each state was reached: its parent, the transition, and the permutation of node names. */
@@ -87,6 +90,7 @@ export class Explorer {
 
   constructor(options: ExplorerOptions) {
     this.bounds = options.bounds;
+    this.endsConnections = options.endsConnections;
     this.model = new NodeModel({ ...options, heartbeats: options.bounds.heartbeats > 0 });
     const nodes = NODES.map((id, i) => this.model.start(id, options.disks[i] as Disk));
     const left = BUDGET.reduce((sum, name) => sum * COUNT_MAX + options.bounds[name], 0);
@@ -150,6 +154,8 @@ export class Explorer {
     if (node.pending > 0) events.push({ type: "persist" });
     const mayCampaign = left.elections > 0 && node.term < this.bounds.terms;
     if (!leads && mayCampaign) events.push({ type: "timeout" });
+    const follows = !leads && node.raft.core.leader !== null;
+    if (follows && mayCampaign && this.endsConnections) events.push({ type: "disconnect" });
     if (leads && left.proposals > 0)
       events.push({ type: "propose", commands: this.commands(left) });
     if (leads && left.heartbeats > 0) events.push({ type: "beat" });
@@ -324,6 +330,7 @@ function budgetOf(left: number): Budget {
 
 const COSTS: Partial<Record<Event["type"], (typeof BUDGET)[number]>> = {
   timeout: "elections",
+  disconnect: "elections",
   propose: "proposals",
   crash: "crashes",
   beat: "heartbeats",

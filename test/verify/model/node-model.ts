@@ -36,6 +36,8 @@ export type Event =
   | { readonly type: "persist" }
   /** The node starts an election. */
   | { readonly type: "timeout" }
+  /** The node's connection to its leader ends, whether or not that leader has crashed. */
+  | { readonly type: "disconnect" }
   /** The leader has lost contact with a quorum. */
   | { readonly type: "silence" }
   /** The leader's heartbeat and retransmissions are due. */
@@ -256,6 +258,10 @@ class RunningNode {
         raft.step({ type: "tick" }, NOW);
         this.grantPrevotes();
         break;
+      case "disconnect":
+        raft.step({ type: "disconnected", peer: raft.core.leader as NodeId }, NOW);
+        this.grantPrevotes();
+        break;
       case "beat":
       case "silence":
         makeDue(raft.core, event.type);
@@ -352,6 +358,7 @@ function normalizeTime(core: Core, writes: readonly PendingWrite[]): readonly Pe
   core.lag["samples"].length = 0;
   core.mayVoteAt = NOW;
   core.heardLeaderAt = null;
+  if (core.leaderLoss !== null) core.leaderLoss.askAt = NEVER;
   core.round = 0;
   clock.lastTickAt = NOW;
   clock.commitTimer = new CommitTimer(0);
@@ -405,7 +412,16 @@ function makeDue({ role }: Core, event: "beat" | "silence"): void {
   }
 }
 
-const EVENTS = ["deliver", "persist", "timeout", "silence", "beat", "propose", "crash"] as const;
+const EVENTS = [
+  "deliver",
+  "persist",
+  "timeout",
+  "disconnect",
+  "silence",
+  "beat",
+  "propose",
+  "crash",
+] as const;
 
 /** Encodes an event as a number. */
 export function keyOf(event: Event): number {
@@ -422,6 +438,7 @@ function detailOf(event: Event): number {
       return event.kept;
     case "persist":
     case "timeout":
+    case "disconnect":
     case "silence":
     case "beat":
       return 0;

@@ -23,6 +23,7 @@ const empty = diskOf(0, null, []);
 const options: ExplorerOptions = {
   bounds,
   disks: [empty, empty, empty],
+  endsConnections: false,
   appendEntriesMax: 8,
   windowMessages: 1,
   promises: true,
@@ -58,6 +59,10 @@ export const scenarios: readonly Scenario[] = [
     options: { ...options, bounds: { ...bounds, proposals: 1 } },
   },
   {
+    name: "two elections, connections that end",
+    options: { ...options, endsConnections: true },
+  },
+  {
     name: "a longer log from an older term",
     options: { ...options, bounds: later, disks: conflictingLogs(3) },
   },
@@ -75,6 +80,10 @@ export const largeScenarios: readonly Scenario[] = [
   {
     name: "two elections, two commands, a crash",
     options: { ...options, bounds: { ...bounds, proposals: 1, crashes: 1 } },
+  },
+  {
+    name: "two elections, connections that end, a crash",
+    options: { ...options, endsConnections: true, bounds: { ...bounds, crashes: 1 } },
   },
   {
     name: "figure 8",

@@ -30,6 +30,7 @@ import { Restarts } from "./restarts.ts";
 import { quotaAt } from "./quota.ts";
 import {
   drawFills,
+  drawResets,
   drawSchedule,
   drawShutdowns,
   nameCount,
@@ -98,9 +99,10 @@ export function scenarioOf(seed: string): Scenario {
   const fills = drawFills(new Prng(`${seed}/room`), options);
   const shutdowns = drawShutdowns(new Prng(`${seed}/shutdowns`), options);
   const deposals = deposes ? drawDeposedLeaders(new Prng(`${seed}/deposed`), options) : [];
+  const resets = drawResets(new Prng(`${seed}/resets`), options);
   const [, tens] = /(\d)0$/.exec(seed) ?? [];
   const aged = tens !== undefined && { boundary: BOUNDARIES[Number(tens) % 2] };
-  const schedule = [...troubles, ...changes, ...fills, ...shutdowns, ...deposals];
+  const schedule = [...troubles, ...changes, ...fills, ...shutdowns, ...deposals, ...resets];
   return { seed, options, ...aged, schedule, isLiveness };
 }
 

@@ -14,7 +14,7 @@ import {
   type Fault,
 } from "./schedule.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
-import { coreOf, type SimNode } from "./sim-node.ts";
+import { coreOf, leaderOf, type SimNode } from "./sim-node.ts";
 import type { RareStateCounter } from "./rare-state-counter.ts";
 
 export interface FaultInjectorDeps {
@@ -131,6 +131,11 @@ export class FaultInjector {
       case "clog":
         trace(`clog ${trouble.link} ${trouble.ms}`);
         return network.clog(trouble.link, events.now + trouble.ms);
+      case "reset":
+        return this.reset(trouble.at, trouble.cutMs);
+      case "lease reads":
+        node.leaseMs = trouble.leaseMs;
+        return;
       case "change":
         return operators.change(trouble, (leader) => this.follow(leader, trouble.after));
       case "transfer":
@@ -163,6 +168,20 @@ export class FaultInjector {
     if (trouble.readAfterMs === undefined) return;
     const readers = nodes.filter((other, at) => other !== node && side.has(at));
     this.later(trouble.readAfterMs, () => readers.forEach(this.deps.readAt));
+  }
+
+  /** For `cutMs`, the leader's messages do not reach those nodes either. */
+  private reset(at: readonly number[], cutMs: number): void {
+    const { network, nodes, events, trace } = this.deps;
+    const leader = leaderOf(nodes);
+    if (leader === null) return;
+    const others = nodes.filter((node, place) => node !== leader && at.includes(place));
+    trace(`${leader.id} leads, and is reset at ${others.map(({ id }) => id).join(" ")}`);
+    for (const node of others) {
+      network.clog(`${leader.id}>${node.id}`, events.now + cutMs);
+      const input = { type: "disconnected", peer: leader.id } as const;
+      node.run(node.generation, () => node.life?.node.enqueue(input));
+    }
   }
 
   /** Shuts the node down cleanly, and cuts power as soon as the process may exit. */

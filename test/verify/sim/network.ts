@@ -25,6 +25,8 @@ export interface Receiver {
   receive(message: Message, sender: Sender): void;
   /** A large message or request from the peer is still arriving. */
   arriving(peer: NodeId): void;
+  /** The peer's connection has ended, and no new one could be opened. */
+  disconnected(peer: NodeId): void;
   /** Calls `handle` once the sender of a peer call is admitted. */
   admit(sender: Sender, handle: () => void): void;
   /** Handles the hello that peers send every second. */
@@ -118,6 +120,21 @@ export class SimNetwork {
   connect(id: NodeId, receiver: Receiver | null): void {
     if (receiver === null) this.receivers.delete(id);
     else this.receivers.set(id, receiver);
+  }
+
+  /**
+   * Ends the connections of a killed process. As in production, the other nodes notice that twice:
+   * at once, and after its last message.
+   */
+  endConnections(peer: NodeId): void {
+    if (!this.options.endsConnections) return;
+    for (const id of this.receivers.keys()) {
+      const notify = (payload: Payload) =>
+        this.deliver(peer, id, (receiver) => receiver.disconnected(peer), { once: true, payload });
+      notify(SMALL_CALL);
+      const afterMs = this.links === null ? this.options.delayMaxMs + 1 : 0;
+      this.events.after(afterMs, () => notify({ ...SMALL_CALL, lane: "main" }));
+    }
   }
 
   /** Gives the name to a new machine, and drops messages in flight to the old one. */

@@ -29,6 +29,8 @@ export interface SimOptions {
   readonly segmentBytesMax: number;
   readonly snapshotChunkBytes: number;
   readonly snapshotLogBytes?: number;
+  /** Whether peers notice that the connections of a killed process end. */
+  readonly endsConnections?: boolean;
   /** Replaces the timing and the tiny limits of Raft. */
   readonly raft?: Partial<RaftOptions>;
 }
@@ -107,12 +109,14 @@ export function drawOptions(random: Prng): SwarmOptions {
   const skew = Math.max(...clockRates) / Math.min(...clockRates);
   const leaseMs = Math.floor(ELECTION_MS / skew) - 1;
   const roomMs = random.pick([0, 0, 700, 2_000]);
+  const endsConnections = random.chance(50);
   return {
     ...fixed,
     ...(isBusy ? BUSY : {}),
     spares: changes ? Math.min(spares, NAMES_MAX - nodes) : 0,
     leaseMs: leases ? leaseMs : 0,
     roomMs,
+    endsConnections,
     trouble: {
       ...fixed.trouble,
       crashes: fixed.trouble.crashes || isBusy,

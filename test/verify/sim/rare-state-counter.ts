@@ -11,6 +11,8 @@ const RARE = [
   "an entry that a majority had on disk was replaced",
   "an entry was committed by a leader of a later term",
   "a leader without a quorum stepped down",
+  "a node was elected early, because its connection to the leader had ended",
+  "a leader outlasted the pre-vote of a follower whose connection had ended",
   "a paused leader woke up deposed",
   "a snapshot was installed",
   "a node started from a snapshot",

@@ -13,6 +13,7 @@ interface PreviousState {
   readonly lastIndex: number;
   readonly lastTerm: number;
   readonly committed: number;
+  readonly hasLostLeader: boolean;
 }
 
 export class RareStates {
@@ -34,7 +35,16 @@ export class RareStates {
     const { role, term, log } = core;
     const { lastIndex, lastTerm, committed } = log;
     const { generation } = node;
-    const now = { generation, role: role.kind, term, lastIndex, lastTerm, committed };
+    const hasLostLeader = core.leaderLoss !== null;
+    const now = {
+      generation,
+      role: role.kind,
+      term,
+      lastIndex,
+      lastTerm,
+      committed,
+      hasLostLeader,
+    };
     this.before.set(node.id, now);
     this.observeStore(node);
   }
@@ -52,10 +62,19 @@ export class RareStates {
       sometimes.saw("an election ended without a leader");
     }
     if (role.kind === "leader" && before.role !== "leader") this.elected(core);
+    if (before.hasLostLeader) this.afterLoss(core, before);
     const isSame =
       log.base.index >= before.lastIndex || log.termAt(before.lastIndex) === before.lastTerm;
     if (!isSame) sometimes.saw("entries of a follower were replaced");
     if (log.committed > before.committed) this.committed(core, before.committed);
+  }
+
+  private afterLoss({ role, term, leader }: Core, before: PreviousState): void {
+    const { sometimes } = this;
+    if (role.kind === "leader")
+      sometimes.saw("a node was elected early, because its connection to the leader had ended");
+    if (before.role === "precandidate" && leader !== null && term === before.term)
+      sometimes.saw("a leader outlasted the pre-vote of a follower whose connection had ended");
   }
 
   private elected(core: Core): void {

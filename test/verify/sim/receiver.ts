@@ -47,6 +47,7 @@ export function createReceiver(deps: ReceiverDeps): Receiver {
   return {
     receive: (message, sender) => hear(sender, () => node.receive([message])),
     arriving: (peer) => run(() => node.enqueue({ type: "arriving", peer })),
+    disconnected: (peer) => run(() => node.enqueue({ type: "disconnected", peer })),
     admit: hear,
     hello: (sender) => hear(sender, () => {}),
     refused: ({ incarnation, since, start }) =>

@@ -27,6 +27,10 @@ export type Fault =
   | { readonly kind: "partition"; readonly links: readonly string[] }
   /** Stalls a link. Its messages arrive after the stall. */
   | { readonly kind: "clog"; readonly link: string; readonly ms: number }
+  /** These nodes lose their connections to the leader, which keeps running. */
+  | { readonly kind: "reset"; readonly at: readonly number[]; readonly cutMs: number }
+  /** The node's next process has lease reads turned on or off. */
+  | { readonly kind: "lease reads"; readonly node: number; readonly leaseMs: number }
   | ({ readonly kind: "change" } & ChangeRequest)
   | ({ readonly kind: "transfer" } & TransferRequest);
 
@@ -135,6 +139,25 @@ export function drawShutdowns(random: Prng, options: SwarmOptions): ScheduledFau
       const trouble = { kind: "shutdown", node, downMs: random.between(1, 2_000) } as const;
       schedule.push({ when: { at }, trouble });
     }
+  }
+  return schedule;
+}
+
+/** Connections to a running leader end, and restarts turn lease reads on and off. */
+export function drawResets(random: Prng, options: SwarmOptions): ScheduledFault[] {
+  const { everyMs, lastsMs } = options.trouble;
+  if (everyMs === 0 || !options.endsConnections) return [];
+  const all = Array.from({ length: nameCount(options) }, (_, node) => node);
+  const schedule: ScheduledFault[] = [];
+  for (let at = random.between(1, 2_000); at < lastsMs; at += random.between(1, 2_000)) {
+    const percent = random.pick([40, 100]);
+    const nodes = all.filter(() => random.chance(percent));
+    const cutMs = random.pick([0, 30, 500]);
+    schedule.push({ when: { at }, trouble: { kind: "reset", at: nodes, cutMs } });
+    if (options.leaseMs === 0) continue;
+    const leaseMs = random.pick([0, options.leaseMs]);
+    const node = random.pick(all);
+    schedule.push({ when: { at }, trouble: { kind: "lease reads", node, leaseMs } });
   }
   return schedule;
 }

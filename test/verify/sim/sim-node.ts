@@ -88,6 +88,8 @@ export class SimNode {
   isRunning = false;
   /** Changes on every start and stop, so that callbacks of an earlier process are ignored. */
   generation = 0;
+  /** The lease of the next process. See RaftOptions. */
+  leaseMs: number;
   /** Called before each run of a job. */
   onJob = () => {};
   readonly clock: SimClock;
@@ -123,6 +125,7 @@ export class SimNode {
     this.deps = deps;
     this.id = deps.id;
     this.trace = deps.trace;
+    this.leaseMs = deps.leaseMs ?? 0;
     this.isPresent = deps.ids.includes(deps.id);
     this.machine = this.isPresent ? 1 : 0;
     this.bootstrap = configurationOf({ voters: deps.ids });
@@ -183,7 +186,6 @@ export class SimNode {
     assert(this.isPresent && !this.isRunning, "the node is absent or already running");
     this.isRunning = true;
     const { deps } = this;
-    const { leaseMs = 0 } = deps;
     this.generation += 1;
     const { generation } = this;
     // The threshold for bulk deletions varies between nodes, which must not affect any result.
@@ -205,7 +207,7 @@ export class SimNode {
         ...raftOptions(deps.options),
         id: this.id,
         bootstrap: this.bootstrap,
-        leaseMs,
+        leaseMs: this.leaseMs,
       },
       random: new Prng(`${deps.seed}/raft/${this.id}/${generation}`),
       snapshots: {
@@ -373,6 +375,7 @@ export class SimNode {
     this.diskFaults.reset();
     this.clock.reset();
     this.deps.network.connect(this.id, null);
+    if (how === "kill") this.deps.network.endConnections(this.id);
     if (how === "power") this.disk.powerCut(this.random);
     else this.disk.kill(this.random);
   }

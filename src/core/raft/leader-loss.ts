@@ -1,0 +1,50 @@
+/**
+ * The state of a follower whose connection to the leader has ended, and which could not open a new
+ * one. The leader has probably crashed, so the follower does not wait for the election timeout.
+ *
+ * - The follower asks for pre-votes at once, and grants them to others. So an early election needs
+ *   a majority that has lost the leader.
+ * - It repeats its requests, because the other voters notice the loss at different times.
+ * - The state ends with any message from that leader, with another node's election, and with the
+ *   ordinary deadline, which the early requests do not move.
+ *
+ * The leader may still be running. That is safe, because only leases rely on a refused vote. A node
+ * that promises a lease never has this state. A restarted node may have promised one, so it neither
+ * asks nor votes before `mayVoteAt`.
+ */
+import type { Millis } from "../../lib/clock.ts";
+import type { Random } from "../../lib/random.ts";
+import type { NodeId, Term } from "./types.ts";
+
+const RETRY_MIN_MS = 5;
+/**
+ * A retry also waits for this share of the time since the loss. So the delay adapts to slow links
+ * and disks, and a follower that has lost the leader alone sends few requests.
+ */
+const RETRY_SHARE = 1 / 8;
+
+export class LeaderLoss {
+  readonly leader: NodeId;
+  /** The term of that leader. */
+  readonly term: Term;
+  /** When the node next asks for pre-votes or votes. */
+  askAt: number;
+  private readonly since: Millis;
+
+  constructor(leader: NodeId, term: Term, now: Millis) {
+    this.leader = leader;
+    this.term = term;
+    this.since = now;
+    this.askAt = now;
+  }
+
+  postpone(time: number): void {
+    this.askAt = Math.max(this.askAt, time);
+  }
+
+  /** The delay is random, so that the candidates of a split vote seldom ask together again. */
+  scheduleRetry(now: Millis, random: Random): void {
+    const delayMs = RETRY_MIN_MS + Math.floor(RETRY_SHARE * (now - this.since));
+    this.postpone(now + delayMs + random.below(delayMs));
+  }
+}
