@@ -177,6 +177,7 @@ function listenToRaft(raftEvents: RaftEvents, parts: NodeComponents, context: Co
 
 function forwardToRaft(peerEvents: PeerEvents, { opened: { node } }: NodeComponents): void {
   peerEvents.on("unreachable", (peer) => node.enqueue({ type: "unreachable", peer }));
+  peerEvents.on("disconnected", (peer) => node.enqueue({ type: "disconnected", peer }));
   peerEvents.on("rolledBack", () => node.enqueue({ type: "rolledBack" }));
 }
 

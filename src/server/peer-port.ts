@@ -108,6 +108,10 @@ function peerServer(parts: NodeComponents, context: Context, activation: Activat
       if (config.logsEtcdMessages)
         log.info({ peer: from }, "established TCP streaming connection with remote peer");
     },
+    onStreamClosed(peer) {
+      // The last messages of a dead leader may have arrived after the loss, and so have ended it.
+      if (transport.isDisconnected(peer)) node.enqueue({ type: "disconnected", peer });
+    },
     onReceived: (from, bytes) => monitoring.onReceived(from, bytes),
     onArriving(peer) {
       if (isRunning()) node.enqueue({ type: "arriving", peer });

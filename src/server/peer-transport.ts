@@ -28,6 +28,7 @@ const ADVICE: Partial<Readonly<Record<RefusalCode, string>>> = {
 /** Events caused by peer responses. The node subscribes before it sets any peer address. */
 export type PeerEvents = EventEmitter<{
   unreachable: [peer: NodeId];
+  disconnected: [peer: NodeId];
   /** The data directory of this node is an older copy. */
   rolledBack: [];
   /** The cluster has removed this node. It may be emitted more than once. */
@@ -59,6 +60,7 @@ export function createPeerTransport(
     epochOf: (peer) => peers.get(peer)?.epoch ?? null,
     knownOf: (peer) => peerRegistry.get(peer),
     onUnreachable: (peer) => peerEvents.emit("unreachable", peer),
+    onDisconnected: (peer) => peerEvents.emit("disconnected", peer),
     onSnapshotProblem: throttled((problem: string) =>
       log.warn(
         `a member cannot catch up, because its snapshot keeps failing: ${problem}. Check that ` +

@@ -154,9 +154,9 @@ describe("a failing peer", () => {
     transport.send(n2, [append(1)]);
     await until("the peer is up", () => first.received.length === 1);
     await first.app.close();
-    await until("the stream is lost", () => onUnreachable.mock.calls.length === 1);
+    await until("the stream and a new one are lost", () => onUnreachable.mock.calls.length === 2);
     transport.send(n2, [append(2)]);
-    await until("the batch is lost", () => onUnreachable.mock.calls.length === 2);
+    await until("the batch is lost", () => onUnreachable.mock.calls.length === 3);
     const second = await lab.server({ port: first.port });
     transport.send(n2, [append(3)]);
     await until("the peer is back", () => second.received.length > 0);
@@ -199,8 +199,8 @@ describe("a failing peer", () => {
     await until("a request succeeds between the failures", () => server.received.length === 1);
     onUnreachable.mockClear();
     await server.app.close();
-    await until("the stream is lost", () => onUnreachable.mock.calls.length === 1);
-    await fail(2);
+    await until("the stream and a new one are lost", () => onUnreachable.mock.calls.length === 2);
+    await fail(1);
     const [first, second, third] = waits;
     expect(third).toBeGreaterThan(second ?? 0);
     expect(waits).toEqual([first, second, third, first, second]);

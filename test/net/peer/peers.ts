@@ -174,6 +174,7 @@ export class Lab {
   /** The transport of n1. */
   transport(plan: TransportPlan = {}) {
     const onUnreachable = vi.fn<(peer: NodeId) => void>();
+    const onDisconnected = vi.fn<(peer: NodeId) => void>();
     const onRefused = vi.fn<TransportOptions["onRefused"]>();
     const onSnapshotProblem = vi.fn<(problem: string) => void>();
     const transport = new HttpTransport({
@@ -190,10 +191,11 @@ export class Lab {
       connectorTo: plan.connectorTo,
       epochOf: () => null,
       onUnreachable,
+      onDisconnected,
       onRefused,
     });
     this.#closers.push(() => transport.close());
-    return { transport, onUnreachable, onRefused, onSnapshotProblem };
+    return { transport, onUnreachable, onDisconnected, onRefused, onSnapshotProblem };
   }
 
   async close(): Promise<void> {

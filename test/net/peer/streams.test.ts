@@ -106,7 +106,7 @@ describe("a peer stream ends", () => {
     await until("asked", () => isAsked.mock.calls.length === 1);
     await server.app.close();
     expect(await call).toMatchObject({ sent: true });
-    expect(onUnreachable).toHaveBeenCalledTimes(1);
+    expect(onUnreachable).toHaveBeenCalled();
   });
 
   test("when the peer shuts down, after its in-flight calls have completed", async () => {

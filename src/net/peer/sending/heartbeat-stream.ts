@@ -124,8 +124,9 @@ export class HeartbeatStream {
     this.#opensAt = Number.POSITIVE_INFINITY;
     this.#stream?.close();
     try {
-      const { socket } = await link.upgrade(this.#connection, timeoutMs);
-      this.#stream = new PeerStream({ socket, timeoutMs, roundTrips: null, onLost: () => {} });
+      const { socket, handshakeMs } = await link.upgrade(this.#connection, timeoutMs);
+      const options = { socket, handshakeMs, timeoutMs };
+      this.#stream = new PeerStream({ ...options, roundTrips: null, onLost: () => {} });
       this.#main = main;
       this.#sentAt = performance.now();
     } catch (error) {

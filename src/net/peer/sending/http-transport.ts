@@ -58,6 +58,8 @@ export interface TransportOptions {
   knownOf?(peer: NodeId): KnownPeer | null;
   /** Called when messages to the peer may be lost. */
   onUnreachable(peer: NodeId): void;
+  /** Called when the peer has closed its stream, and no new one could be opened. */
+  onDisconnected?(peer: NodeId): void;
   /** Called when the peer rejects this node for a new reason. `text` is a log message. */
   onRefused(peer: NodeId, code: RefusalCode, text: string): void;
   /** Called repeatedly while a snapshot keeps failing. The text begins with the peer's name. */
@@ -173,6 +175,11 @@ export class HttpTransport {
     return this.#peers.get(peer)?.messages.retryNow() ?? false;
   }
 
+  /** Whether `onDisconnected` was called, and the peer has not responded to a handshake since. */
+  isDisconnected(peer: NodeId): boolean {
+    return this.#peers.get(peer)?.link.isDisconnected ?? false;
+  }
+
   /** Sends a snapshot file, and cancels any other to this peer. Calls `done` once. */
   sendSnapshot(to: NodeId, snapshot: OutgoingSnapshot, done: (ok: boolean) => void): void {
     const peer = this.#peers.get(to);
@@ -243,7 +250,7 @@ export class HttpTransport {
   #createPeer(id: NodeId, url: string): Peer {
     const { self, limits, random } = this.#options;
     const { connectTimeoutMs, backoffMinMs, backoffMaxMs } = limits;
-    const link = new PeerLink({
+    const link: PeerLink = new PeerLink({
       self,
       peer: id,
       url,
@@ -253,6 +260,10 @@ export class HttpTransport {
       epoch: () => this.#options.epochOf(id),
       known: () => this.#options.knownOf?.(id) ?? null,
       onRefused: (peer, code, text) => this.#options.onRefused(peer, code, text),
+      onDisconnected: () => {
+        // The link to a former address fails because this node closes it.
+        if (this.#peers.get(id)?.link === link) this.#options.onDisconnected?.(id);
+      },
     });
     const messages = new MessageSender({
       link,

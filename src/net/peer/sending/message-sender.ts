@@ -46,6 +46,8 @@ export class MessageSender {
   readonly #closing = new AbortController();
   #isClosed = false;
   #isDraining = false;
+  /** Whether to open a stream even if no message waits. */
+  #mustReconnect = false;
   #batches = 0;
   #messages = 0;
   #bytes = 0;
@@ -80,9 +82,19 @@ export class MessageSender {
     if (this.#isDraining || this.#outbox.length === 0) return;
     const full = stream?.send(this.#encode(this.#takeBatch())) ?? null;
     if (full === null && this.#outbox.length === 0) return;
+    this.#drainAfter(full ?? Promise.resolve());
+  }
+
+  #drainAfter(ready: Promise<void>): void {
     this.#isDraining = true;
     // `#drain` rejects only on a bug, and the unhandled rejection then exits the process.
-    void (full ?? Promise.resolve()).then(() => this.#drain());
+    void ready.then(() => this.#drain());
+  }
+
+  /** A follower has nothing to send to a dead leader, but must find out that it is dead. */
+  #reconnect(): void {
+    this.#mustReconnect = true;
+    if (!this.#isDraining) this.#drainAfter(Promise.resolve());
   }
 
   /**
@@ -128,8 +140,9 @@ export class MessageSender {
 
   async #drain(): Promise<void> {
     const { signal } = this.#closing;
-    while (!signal.aborted && this.#outbox.length > 0) {
-      const batch = this.#takeBatch();
+    while (!signal.aborted && (this.#outbox.length > 0 || this.#mustReconnect)) {
+      this.#mustReconnect = false;
+      const batch = this.#outbox.length > 0 ? this.#takeBatch() : [];
       while (!(await this.#sendBatch(batch)) && !signal.aborted) await this.#backoff.wait(signal);
     }
     this.#isDraining = false;
@@ -160,9 +173,10 @@ export class MessageSender {
       // The queued appends follow a gap, so the peer would reject them after they have arrived.
       this.#outbox.dropAppends();
       this.#onLost();
+      if (stream.isInterrupted) this.#reconnect();
     };
     const stream = await link.stream(this.#connection, { timeoutMs, onLost });
-    await stream.send(this.#encode(batch));
+    if (batch.length > 0) await stream.send(this.#encode(batch));
   }
 
   #onLost(): void {

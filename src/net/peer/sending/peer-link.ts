@@ -18,6 +18,7 @@ import {
   type RefusalCode,
 } from "../wire/identity.ts";
 import { PEER_CALLS, type PeerCall } from "../wire/peer-calls.ts";
+import { DisconnectDetector } from "./disconnect-detector.ts";
 import { PeerStream } from "./peer-stream.ts";
 import { type Post, PostError, type PostReply, post, upgrade } from "./post.ts";
 import {
@@ -68,6 +69,11 @@ export function asCallError(error: unknown): PeerCallError {
   return error;
 }
 
+/** Whether a request has failed although the peer has responded. */
+function isRefusal(error: unknown): boolean {
+  return error instanceof PeerCallError && error.refusal !== null;
+}
+
 interface PeerCallOutcome {
   readonly sent: boolean;
   readonly refusal?: RefusalCode;
@@ -92,6 +98,8 @@ export interface PeerLinkOptions {
   known(): KnownPeer | null;
   /** Called when the peer rejects this node for a new reason. `text` is a log message. */
   onRefused(peer: NodeId, code: RefusalCode, text: string): void;
+  /** See disconnect-detector.ts. */
+  onDisconnected(): void;
 }
 
 /** A request, and the call that it belongs to. */
@@ -103,6 +111,7 @@ export interface PeerRequest<Request, Reply> {
 
 interface UpgradeReply extends Pick<PostReply, "headers"> {
   readonly socket: Duplex;
+  readonly handshakeMs: number;
 }
 
 /** The length limit for a peer's rejection text. It fits a sentence with two node names. */
@@ -121,6 +130,7 @@ export class PeerLink {
   readonly roundTrips = new Histogram(ROUND_TRIP_FIRST_BUCKET_MS);
   readonly #options: PeerLinkOptions;
   readonly #connections = new Set<Dispatcher>();
+  readonly #detector: DisconnectDetector;
   #stream: PeerStream | null = null;
   #release: PeerRelease | null = null;
   /** The identity that this node had when the stream was opened. */
@@ -139,6 +149,11 @@ export class PeerLink {
     this.peer = options.peer;
     this.url = options.url;
     this.#options = options;
+    this.#detector = new DisconnectDetector(() => options.onDisconnected());
+  }
+
+  get isDisconnected(): boolean {
+    return this.#detector.isDisconnected;
   }
 
   /** The newest format that the peer can read, from its last response; null before any response. */
@@ -204,9 +219,16 @@ export class PeerLink {
   ): Promise<PeerStream> {
     if (this.openStream !== null) return this.openStream;
     const { incarnation, since } = this.#options.self;
-    this.#stream?.close();
-    const { socket, headers: granted } = await this.upgrade(connection, timeoutMs);
-    this.#stream = new PeerStream({ socket, timeoutMs, roundTrips: this.roundTrips, onLost });
+    const { roundTrips } = this;
+    const previous = this.#stream;
+    previous?.close();
+    const handshake = this.upgrade(connection, timeoutMs);
+    if (previous?.isInterrupted) {
+      const hasResponded = handshake.then(() => true, isRefusal);
+      void this.#detector.watch(hasResponded, previous.roundTripMs);
+    }
+    const { socket, handshakeMs, headers: granted } = await handshake;
+    this.#stream = new PeerStream({ socket, handshakeMs, timeoutMs, roundTrips, onLost });
     this.#streamIdentity = { incarnation, since };
     this.#streamPeer = { drawnId: drawnIdIn(granted) };
     return this.#stream;
@@ -214,13 +236,15 @@ export class PeerLink {
 
   /** Asks the peer to accept a stream. Rejects with PeerCallError, also for an older release. */
   async upgrade(connection: Dispatcher, timeoutMs: number): Promise<UpgradeReply> {
+    const startedAt = performance.now();
     const { socket, headers, status } = await this.#send(STREAM_PATH, (identity) => {
       const request = { path: STREAM_PATH, protocol: STREAM_PROTOCOL, timeoutMs };
       return upgrade(connection, { ...request, headers: identity });
     });
     const before = this.#release;
     this.#release = releaseOfResponse(headers);
-    if (socket !== null && this.#release !== "older") return { socket, headers };
+    const handshakeMs = performance.now() - startedAt;
+    if (socket !== null && this.#release !== "older") return { socket, headers, handshakeMs };
     socket?.destroy();
     const text = status === 404 ? UNKNOWN_ROUTE_TEXT : OLDER_RELEASE_TEXT;
     if (before !== "older") this.#reportRefusal({ code: "PROTOCOL_MISMATCH", text });
@@ -247,9 +271,15 @@ export class PeerLink {
     { call, request, timeoutMs }: PeerRequest<Request, Reply>,
   ): Promise<Reply> {
     const { path, frame, outlastsBacklog = false } = call;
-    const stream = this.#stream;
     // Only a leader and its followers use such calls, and they keep asking for a stream.
-    if (frame !== undefined && this.#release === "older") throw new OlderReleaseError(this.peer);
+    if (frame !== undefined) {
+      // A call that waited for a connection to a dead leader would miss its successor.
+      if (this.#detector.verdict !== null) await this.#detector.verdict;
+      if (this.isDisconnected)
+        throw new PeerCallError(this.peer, "the connection has ended", { sent: false });
+      if (this.#release === "older") throw new OlderReleaseError(this.peer);
+    }
+    const stream = this.#stream;
     const body = call.request.encode(request);
     const isSmall = frame !== undefined && body.length <= STREAMED_CALL_BYTES_MAX;
     const response = await (isSmall && stream?.isClosed === false

@@ -28,6 +28,8 @@ export interface PeerStreamOptions {
   readonly socket: Duplex;
   /** How long the peer may make no progress. See `transferTimeoutMs`. */
   readonly timeoutMs: number;
+  /** How long the stream took to open. That is the first estimate of its round-trip time. */
+  readonly handshakeMs: number;
   /** Records the round-trip time of each ping. */
   readonly roundTrips: Histogram | null;
   /** Called once, when the stream is closed by anything but `close`: messages may be lost. */
@@ -56,6 +58,9 @@ const PINGS_PER_TIMEOUT = 2;
 const BYTES_PER_MS = 1024;
 /** Further bytes do not extend a timeout, so that a dead peer is noticed soon. */
 const TIMED_BYTES_MAX = 2 * 1024 * 1024;
+/** The weight of the latest ping in the smoothed round-trip time. */
+const ROUND_TRIP_GAIN = 1 / 4;
+const RESET_CODES: ReadonlySet<unknown> = new Set(["ECONNRESET", "EPIPE"]);
 const EMPTY = new Uint8Array(0);
 
 /**
@@ -82,13 +87,22 @@ export class PeerStream {
   #isClosing = false;
   /** The peer accepts no more requests, but still responds to earlier ones. */
   #isRefused = false;
+  #isInterrupted = false;
+  #roundTripMs: number;
 
   constructor(options: PeerStreamOptions) {
     this.#options = options;
+    this.#roundTripMs = options.handshakeMs;
     const { socket } = options;
     socket.on("data", (chunk: Buffer) => this.#onData(chunk));
-    socket.on("error", () => socket.destroy());
-    socket.on("end", () => socket.destroy());
+    socket.on("error", ({ code }: NodeJS.ErrnoException) => {
+      if (RESET_CODES.has(code)) this.#onEndedByPeer();
+      socket.destroy();
+    });
+    socket.on("end", () => {
+      this.#onEndedByPeer();
+      socket.destroy();
+    });
     socket.on("close", () => {
       for (const { timer, reject } of this.#waiting.values()) {
         clearTimeout(timer);
@@ -102,6 +116,16 @@ export class PeerStream {
 
   get isClosed(): boolean {
     return this.#isRefused || this.#options.socket.destroyed;
+  }
+
+  /** Whether the peer has closed, reset or refused the stream while it was in use. */
+  get isInterrupted(): boolean {
+    return this.#isInterrupted;
+  }
+
+  /** The smoothed round-trip time of the pings. */
+  get roundTripMs(): number {
+    return this.#roundTripMs;
   }
 
   /** The bytes that the peer has confirmed reading. */
@@ -132,7 +156,8 @@ export class PeerStream {
 
   /** Closes the stream, which fails all calls in flight. */
   close(): void {
-    this.#isClosing = true;
+    // The event of an earlier loss may still be pending.
+    this.#isClosing ||= !this.#options.socket.destroyed;
     this.#options.socket.destroy();
   }
 
@@ -151,6 +176,7 @@ export class PeerStream {
       this.#onProgress(end);
       const now = performance.now();
       roundTrips?.observe(now, now - sentAt);
+      this.#roundTripMs += ROUND_TRIP_GAIN * (now - sentAt - this.#roundTripMs);
     } catch (error) {
       if (!(error instanceof PostError)) throw error;
       socket.destroy();
@@ -184,6 +210,11 @@ export class PeerStream {
     this.#read = read;
     for (const { end, timer } of this.#waiting.values()) if (end > read) timer.refresh();
     if (this.unreadBytes < WINDOW_BYTES) this.#openWindow();
+  }
+
+  /** The end of an idle stream says nothing about the peer, because every peer closes those. */
+  #onEndedByPeer(): void {
+    this.#isInterrupted ||= performance.now() - this.#pingedAt < this.#options.timeoutMs;
   }
 
   #openWindow(): void {
@@ -221,6 +252,7 @@ export class PeerStream {
   #onRefused(): void {
     if (this.#isRefused) return;
     this.#isRefused = true;
+    this.#onEndedByPeer();
     void this.settled().then(() => this.#options.socket.destroy());
   }
 }

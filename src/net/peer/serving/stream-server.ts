@@ -37,6 +37,7 @@ export interface StreamServerOptions extends PeerRequestDeps {
   readonly progressMs: number;
   senderOf(request: FastifyRequest): Sender;
   readonly onStream?: (from: NodeId) => void;
+  readonly onStreamClosed?: (from: NodeId) => void;
   /** Called for each chunk received from a peer, with the chunk's size. */
   onReceived(from: NodeId, bytes: number): void;
   /** Called repeatedly while one frame takes long to arrive. */
@@ -103,7 +104,10 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     const stream = new ServedStream(socket, sender, options);
     served.add(stream);
     options.onStream?.(sender.from);
-    socket.once("close", () => served.delete(stream));
+    socket.once("close", () => {
+      served.delete(stream);
+      options.onStreamClosed?.(sender.from);
+    });
     return reply;
   });
   app.addHook("preClose", async () => {
