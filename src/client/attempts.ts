@@ -5,6 +5,7 @@ import { recentNow } from "./clock.ts";
 import type { Wait } from "./connection-queue.ts";
 import { isTransient, QuorateError } from "./error.ts";
 import { connectTimeoutMs, type HttpRequest } from "./http-client.ts";
+import { backoffMs } from "./retries.ts";
 
 /** The minimum wait for an attempt before the next. Normally that is half of the remaining time. */
 const ATTEMPT_MIN_MS = 1_000;
@@ -40,6 +41,10 @@ const INTERRUPTIONS: ReadonlySet<unknown> = new Set([
   "ETIMEDOUT",
   "UND_ERR_CONNECT_TIMEOUT",
 ]);
+/** The longest backoff of a release as a fraction of its timeout, so it tries until the end. */
+const RELEASE_BACKOFF_SHARE = 1 / 10;
+/** A crash of the leader can fail a call twice: at that node, and at one that forwards to it. */
+const CRASH_CODES: ReadonlySet<unknown> = new Set(["NO_ANSWER", "FORWARD_FAILED"]);
 
 /** A call that has no response yet. */
 export interface PendingCall<Body = unknown> {
@@ -68,6 +73,18 @@ export function latestRetryOf({ endsAt, timeoutMs }: PendingCall): number {
 /** The latest time, by `now()`, at which an attempt may start after a wait for a connection. */
 export function latestStartOf(call: Pick<PendingCall, "endsAt" | "timeoutMs">): number {
   return call.endsAt - Math.min(WAITED_MIN_MS, call.timeoutMs * TIME_LEFT_SHARE);
+}
+
+/**
+ * The backoff after the latest failure. A retry after a crash needs none, because the next node
+ * holds the request until it knows the new leader.
+ */
+export function retryDelayMs({ failures, call, timeoutMs }: PendingCall): number {
+  const code = failures.at(-1)?.code;
+  const isFirstOfKind = failures.filter((each) => each.code === code).length === 1;
+  if (isFirstOfKind && CRASH_CODES.has(code)) return 0;
+  const longestMs = call.kind === "release" ? timeoutMs * RELEASE_BACKOFF_SHARE : undefined;
+  return backoffMs(failures.length, longestMs);
 }
 
 /** The lane of the next attempt. */

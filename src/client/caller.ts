@@ -16,6 +16,7 @@ import {
   mayExceedLimit,
   type PendingCall,
   retriesEndOf,
+  retryDelayMs,
   waitOf,
   withTimeoutHeader,
   WRITE_HOLD_MAX_MS,
@@ -44,7 +45,7 @@ import { LinkedController } from "./linked-controller.ts";
 import { throwIfValuesOmitted } from "./omitted-values.ts";
 import { stalls } from "./progress.ts";
 import { ReadinessProbes } from "./readiness.ts";
-import { backoffMs, pauseWhileOpen, RetryBudget } from "./retries.ts";
+import { pauseWhileOpen, RetryBudget } from "./retries.ts";
 import type { TlsOptions } from "./tls-options.ts";
 import { Upload } from "./upload.ts";
 
@@ -64,8 +65,6 @@ export interface CallerOptions extends TlsOptions, Identity {
 const MAX_CONNECTIONS_DEFAULT = 100;
 /** The size of each further lane as a fraction of the ordinary one. */
 const SIDE_LANE_SHARE = 1 / 2;
-/** The longest backoff of a release as a fraction of its timeout, so it tries until the end. */
-const RELEASE_BACKOFF_SHARE = 1 / 10;
 
 /** While a node has not responded to a request for this long, new requests go to the next one. */
 const SILENCE_MS = 500;
@@ -456,7 +455,7 @@ export class Caller {
 
   /** Backs off after a failure. Resolves to false if the call must not be retried. */
   async #backOff(pending: PendingCall, error: QuorateError): Promise<boolean> {
-    const { failures, call, endsAt, signal } = pending;
+    const { call, endsAt, signal } = pending;
     const isUnsent = error.code === "UNREACHABLE";
     const mayRepeat = call.kind === "once" ? isUnsent : isTransient(error);
     const isRelease = call.kind === "release";
@@ -464,8 +463,7 @@ export class Caller {
     if (!mayRepeat) return false;
     // An unsent request adds no load: it needs no backoff.
     if (isUnsent && !isAllUnreachable && recentNow() < endsAt) return true;
-    const longestMs = isRelease ? pending.timeoutMs * RELEASE_BACKOFF_SHARE : undefined;
-    const ms = backoffMs(failures.length, longestMs);
+    const ms = retryDelayMs(pending);
     const times = { delayMs: ms, clientTimeoutMs: this.#timeoutMs };
     if (isAllUnreachable && !isRelease && !mayConnectAgain(pending, times)) return false;
     pending.unreachable.clear();

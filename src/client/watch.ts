@@ -183,8 +183,9 @@ export async function* batchesOf(
       connection.unlink();
     }
     hooks?.onDisconnect();
-    failures += 1;
+    // The first delay is about as long as the election after a crash of the leader.
     await pauseWhileOpen(backoffMs(failures), caller.closed, signal);
+    failures += 1;
   }
 }
 
