@@ -78,6 +78,10 @@ function optionsOf(stage: Stage, tls: Certificates | null): ClusterOptions {
   return { tls, roundTripMs, farRoundTripMs, electionMs };
 }
 
+function roundsOf({ roundsMin = 0 }: Stage): number {
+  return Math.max(ROUNDS, roundsMin);
+}
+
 /** Runs the rounds on one cluster of each server, after one more round that warms them up. */
 async function runInTurns(stage: Stage, options: ClusterOptions): Promise<readonly Sample[]> {
   const clusters = kindsOf(stage).map(
@@ -85,8 +89,9 @@ async function runInTurns(stage: Stage, options: ClusterOptions): Promise<readon
   );
   const samples: Sample[] = [];
   try {
-    for (let round = 0; round <= ROUNDS; round++) {
-      progress(`${stage.name}: ${round === 0 ? "warming up" : `round ${round} of ${ROUNDS}`}`);
+    const rounds = roundsOf(stage);
+    for (let round = 0; round <= rounds; round++) {
+      progress(`${stage.name}: ${round === 0 ? "warming up" : `round ${round} of ${rounds}`}`);
       for (const [at, cluster] of clusters.entries()) {
         const taken = await runOn(cluster, clusters.toSpliced(at, 1), stage.scenarios);
         if (round > 0) samples.push(...taken);
@@ -101,8 +106,9 @@ async function runInTurns(stage: Stage, options: ClusterOptions): Promise<readon
 /** Runs each round on a new cluster. Two clusters with large data may not fit in memory. */
 async function runFresh(stage: Stage, options: ClusterOptions): Promise<readonly Sample[]> {
   const samples: Sample[] = [];
-  for (let round = 1; round <= ROUNDS; round++) {
-    progress(`${stage.name}: round ${round} of ${ROUNDS}`);
+  const rounds = roundsOf(stage);
+  for (let round = 1; round <= rounds; round++) {
+    progress(`${stage.name}: round ${round} of ${rounds}`);
     for (const kind of kindsOf(stage)) {
       const cluster = new ServerCluster(kind, PORT, options);
       try {

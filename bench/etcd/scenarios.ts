@@ -11,7 +11,7 @@ import {
   warmUpWrites,
 } from "./loads.ts";
 import { straceMissing } from "./slow-syncs.ts";
-import { compactedMiB, failoverMs, idlePercent, restartMs } from "./states.ts";
+import { compactedMiB, frozenLeaderMs, idlePercent, killedLeaderMs, restartMs } from "./states.ts";
 
 const SECONDS = Number(process.env["SECONDS"] ?? 2);
 const OBJECTS = Number(process.env["OBJECTS"] ?? 20_000);
@@ -60,6 +60,8 @@ export interface Stage {
   readonly electionMs?: number;
   /** Whether each round starts with empty clusters, and no round warms them up. */
   readonly isFresh?: boolean;
+  /** The least number of rounds, for figures that vary much. */
+  readonly roundsMin?: number;
   /** Each round runs these in order. */
   readonly scenarios: readonly Scenario[];
 }
@@ -318,18 +320,29 @@ const DISTANT_FOLLOWER: Stage = {
 };
 
 const idle: Measure = async (cluster) => ({ idle: await idlePercent(cluster) });
-const failover: Measure = async (cluster) => ({ time: await failoverMs(cluster) });
+const killedLeader: Measure = async (cluster) => ({ time: await killedLeaderMs(cluster) });
+const frozenLeader: Measure = async (cluster) => ({ time: await frozenLeaderMs(cluster) });
+/** Election timeouts are random, so a few failovers say little. */
+const FAILOVER_ROUNDS = 15;
 
 /** With this timeout, both servers send a heartbeat every 100 ms. */
 const EQUAL_FAILOVER: Stage = {
   name: "failover at equal timeouts",
   electionMs: 1_000,
-  scenarios: [scenario("Failover, equal timeouts", failover, { time: null })],
+  roundsMin: FAILOVER_ROUNDS,
+  scenarios: prefixed("Failover", [
+    scenario("frozen leader, equal timeouts", frozenLeader, { time: null }),
+    scenario("killed leader, equal timeouts", killedLeader, { time: 0.1 }),
+  ]),
 };
 
 const DEFAULT_FAILOVER: Stage = {
   name: "failover at default timeouts",
-  scenarios: [scenario("Failover, default timeouts", failover, { time: null })],
+  roundsMin: FAILOVER_ROUNDS,
+  scenarios: prefixed("Failover", [
+    scenario("frozen leader", frozenLeader, { time: null }),
+    scenario("killed leader", killedLeader, { time: 0.1 }),
+  ]),
 };
 
 const AT_REST: Stage = {

@@ -1,5 +1,7 @@
 /** Three containers of the image, which are killed, partitioned and replaced. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { call } from "../support/client.ts";
 import { countStalls } from "../support/stable-leader.ts";
 import { eventually, until } from "../support/until.ts";
 import { DockerCluster, type DockerNode } from "./docker-cluster.ts";
@@ -91,5 +93,32 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
       const reads = async () => (await node.get("durable")) === "yes";
       await until(`${node.name} has its data`, reads);
     }
+  });
+
+  test("after docker kill, writes resume before the election timeout", async ({ annotate }) => {
+    const electionMs = 5_000;
+    await cluster.removeContainers();
+    await cluster.startContainers({ QUORATE_ELECTION_MS: String(electionMs) });
+    // A restarted node grants no vote for one election timeout.
+    await sleep(electionMs);
+    const old = await cluster.leader();
+    const write = async ({ url }: DockerNode) => {
+      const reply = await call(`${url}/keys/pause/`, { method: "POST", body: { value: "x" } });
+      return reply.status === 200;
+    };
+    const [survivor] = cluster.others(old);
+    for (const node of cluster.nodes) await until("a write succeeds", () => write(node));
+
+    let isDead = false;
+    const killing = old.kill().finally(() => (isDead = true));
+    let pauseMs = 0;
+    for (let lastAt = performance.now(), isLast = false; !isLast; lastAt = performance.now()) {
+      isLast = isDead;
+      await until("a write succeeds", () => write(survivor), { intervalMs: 1 });
+      pauseMs = Math.max(pauseMs, performance.now() - lastAt);
+    }
+    await killing;
+    await annotate(`the longest pause between two writes was ${Math.round(pauseMs)} ms`);
+    expect(pauseMs).toBeLessThan(0.9 * electionMs);
   });
 });

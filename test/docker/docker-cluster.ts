@@ -161,9 +161,10 @@ export class DockerCluster {
     return this.nodes.filter((other) => other !== node);
   }
 
-  /** Starts new containers on the existing volumes. */
-  async startContainers(): Promise<void> {
-    const starting = this.#slots.map((seat) => this.#startContainer(seat, FOUNDER));
+  /** Starts new containers on the existing volumes, with further variables. */
+  async startContainers(variables: Readonly<Record<string, string>> = {}): Promise<void> {
+    const environment = { ...FOUNDER, ...variables };
+    const starting = this.#slots.map((seat) => this.#startContainer(seat, environment));
     this.nodes = await Promise.all(starting);
   }
 
