@@ -145,6 +145,18 @@ test("a failed early pre-vote leaves the ordinary deadline unchanged", async () 
   expect(core.electionTimer.deadline).toBe(deadline);
 });
 
+test("the leader's refusal of a pre-vote ends the loss too", async () => {
+  const cluster = new Cluster("refusal", { nodes: 3 });
+  const { leader, followers } = await cluster.start();
+  const { raft } = followers[0].life;
+  const { core } = raft;
+  raft.step({ type: "disconnected", peer: leader.id }, core.now);
+  const about = { from: leader.id, to: core.id, term: core.term, round: core.round };
+  const message = { ...about, type: "preVoteResponse", granted: false };
+  raft.step({ type: "message", message }, core.now);
+  expect(core).toMatchObject({ leader: leader.id, hasLiveLeader: true });
+});
+
 test("a restart that turns lease reads off does not break the promise of the lease", async () => {
   const cluster = new Cluster("restart", { nodes: 3 });
   const [first, second, silent] = cluster.nodes;

@@ -137,7 +137,7 @@ export const timing = {
   },
   electionMs: {
     value: "ms",
-    help: "A node starts an election after one to two times this long without a leader.",
+    help: "A node starts an election after one to two times this long with a silent leader.",
     byDefault: "500",
     parse: durationInUnit("ms", 50, 100_000),
   },

@@ -7,6 +7,7 @@ const follower = "src/core/raft/follower.ts";
 const leader = "src/core/raft/leader.ts";
 const raft = "src/core/raft/raft.ts";
 const identity = "src/net/peer/wire/identity.ts";
+const early = ["test/verify/sim/early-election.test.ts"];
 
 export const elections: readonly Mutation[] = [
   {
@@ -338,5 +339,23 @@ export const elections: readonly Mutation[] = [
     breaks: "A node accepts messages that are addressed to another node.",
     edits: [{ file: identity, from: "if (to !== self.id) return", to: 'if (to === "") return' }],
     tests: ["test/net/peer"],
+  },
+  {
+    id: "E22-early-despite-a-lease",
+    breaks: "A node that has promised a lease takes part in an early election.",
+    edits: [{ file: follower, from: "if (ownPromise(core) === undefined) ", to: "" }],
+    tests: early,
+  },
+  {
+    id: "E22-early-after-a-restart",
+    breaks: "A restarted node votes for itself while a lease may still depend on it.",
+    edits: [{ file: candidate, from: "  loss.postpone(core.mayVoteAt);\n", to: "" }],
+    tests: early,
+  },
+  {
+    id: "E22-loss-outlasts-a-message",
+    breaks: "A node keeps asking for pre-votes although the leader has responded to it.",
+    edits: [{ file: raft, from: "        onContact(core, input.message.from);\n", to: "" }],
+    tests: early,
   },
 ];

@@ -23,7 +23,11 @@ export const slowDisks: readonly Mutation[] = [
     id: "E17-candidate-gives-up",
     breaks: "A candidate begins a new campaign while a slow voter saves its vote.",
     edits: [
-      { file: candidate, from: "else requestVotes(core, false);", to: "else startPreVote(core);" },
+      {
+        file: candidate,
+        from: "else requestVotes(core, core.otherVoters, false);",
+        to: "else startPreVote(core);",
+      },
     ],
   },
   {
@@ -56,7 +60,13 @@ export const slowDisks: readonly Mutation[] = [
   {
     id: "E17-campaigns-after-granting",
     breaks: "A node asks for pre-votes just after it has granted one.",
-    edits: [{ file: follower, from: "core.now + core.options.heartbeatMs", to: "core.now" }],
+    edits: [
+      {
+        file: follower,
+        from: "core.now, core.now + core.options.heartbeatMs",
+        to: "core.now, core.now",
+      },
+    ],
   },
   {
     id: "E17-cpu-limit-ignored",
