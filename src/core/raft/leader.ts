@@ -25,6 +25,13 @@ const NO_DATA = new Uint8Array(0);
  * interval, so larger ones would fill a narrow link with copies.
  */
 const PROBE_BYTES_MAX = 1024;
+/**
+ * How many windows of bytes may be unacknowledged, if at most one of them is in transit. A follower
+ * with slow syncs needs the entries for its next batch while it writes the current one.
+ */
+const UNACKED_WINDOWS = 4;
+/** Those entries wait in the follower's memory, so they are limited to this share of a log. */
+const UNACKED_LOG_SHARE = 1 / 4;
 
 export function becomeLeader(core: Core): void {
   assert(core.termIsDurable, "cannot lead a term that is not on disk");
@@ -255,11 +262,15 @@ function replicate(core: Core, peer: NodeId, progress: Progress): void {
   if (overdue && progress.mode === "probe") progress.stopWaiting();
   let sent = false;
   const { window } = core.options;
+  const unackedBytesMax = Math.min(
+    UNACKED_WINDOWS * window.bytes,
+    UNACKED_LOG_SHARE * core.logBytesMax,
+  );
   // A slow disk fills the window with small messages. Extra ones let the follower apply entries
   // without waiting for that disk: one in each heartbeat interval, and those that its clients need.
   const isExtra = (): boolean =>
     (overdue && !sent) || progress.isUrgent(window, core.log.committed);
-  while (progress.mayAppend(window, isExtra())) {
+  while (progress.mayAppend(window, isExtra(), unackedBytesMax)) {
     const pending = progress.nextIndex <= core.log.lastIndex;
     if (!pending && progress.mode === "replicate") break;
     if (!sendAppend(core, peer, progress)) return;

@@ -25,8 +25,8 @@ export type ProgressMode = "probe" | "replicate" | "snapshot";
  * entries. Each unacknowledged message takes memory on a follower whose disk hangs.
  *
  * A slow disk can fill the window, and reads must not wait for it. After this many messages, the
- * leader sends one append in each heartbeat interval. The window's limit on bytes is not raised, so
- * reads wait for the disk once that is reached.
+ * leader sends one append in each heartbeat interval. The limits on bytes are not raised, so reads
+ * wait for the disk once they are reached.
  */
 const AWAITED_WINDOWS = 16;
 /**
@@ -126,15 +126,18 @@ export class Progress {
     return now - this.heardAt < electionMs && this.recoveringAs === null;
   }
 
-  /** Whether a message with entries may be sent now. `isExtra` lifts the limit on messages. */
-  mayAppend(window: Window, isExtra = false): boolean {
+  /**
+   * Whether a message with entries may be sent now. `isExtra` lifts the limit on messages. Entries
+   * that the follower has received leave the window, if its disk lacks less than `unackedBytesMax`.
+   */
+  mayAppend(window: Window, isExtra = false, unackedBytesMax = window.bytes): boolean {
     switch (this.mode) {
       case "probe":
         return !this.waiting;
       case "replicate":
-        return (
-          (isExtra || this.inflight.length < window.messages) && this.inflightBytes < window.bytes
-        );
+        if (!isExtra && this.inflight.length >= window.messages) return false;
+        if (this.inflightBytes < window.bytes) return true;
+        return this.inflightBytes < unackedBytesMax && this.transitBytes < window.bytes;
       case "snapshot":
         return false;
     }

@@ -88,6 +88,20 @@ describe("replicate mode", () => {
     expect(progress.mayAppend(WINDOW)).toBe(false);
   });
 
+  test("entries that wait for the disk have a higher limit than those in transit", () => {
+    const progress = replicating(1);
+    const mayAppend = () => progress.mayAppend(WINDOW, true, 2 * WINDOW.bytes);
+    progress.sent(asIndex(2), WINDOW.bytes);
+    expect(mayAppend()).toBe(false);
+    progress.noteReceived(asIndex(2));
+    expect(mayAppend()).toBe(true);
+    progress.sent(asIndex(3), WINDOW.bytes);
+    progress.noteReceived(asIndex(3));
+    expect(mayAppend()).toBe(false);
+    progress.noteAck(asIndex(2));
+    expect(mayAppend()).toBe(true);
+  });
+
   test("frees the in-flight window up to the acknowledged index", () => {
     const progress = replicating(1);
     for (const last of [2, 4, 6]) progress.sent(asIndex(last), 40);
