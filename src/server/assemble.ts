@@ -157,6 +157,7 @@ function precedingCommands({
 function walOptions(config: Config, store: KvStore, limits: () => LogLimits): WalOptions {
   return {
     segmentBytesMax: () => limits().segmentBytes,
+    batchBytesMax: () => limits().batchBytes,
     isArchived: config.backupTo !== null && durationMs(config.backupLogEvery) > 0,
     // A node that an older cluster has refused can still go back to its release.
     allowsFiller: () => store.format >= FORMAT_4,

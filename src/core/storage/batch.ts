@@ -126,6 +126,8 @@ const CONTENT_CHECKSUM_AT = 36;
  * segment that is mostly padding in memory.
  */
 const IN_PLACE_BYTES_MIN = 4 * 1024;
+/** About 15 ms of encoding on a slow CPU. A single larger entry may exceed it. */
+const SLICE_BYTES = 2 * 1024 * 1024;
 const WITH_HARD_STATE = 1;
 const WITH_POSITION = 2;
 const WITH_RESET = 4;
@@ -134,7 +136,20 @@ const ALLOWS_FILLER = 8;
 /** Pooled, because V8 must move a small standalone array off its heap before creating a view. */
 const pool = new BytePool();
 
+/** Encodes a batch in one step. */
 export function encodeBatch(batch: Batch, location: BatchLocation): EncodedBatch {
+  const slices = encodeBatchInSlices(batch, location);
+  for (;;) {
+    const step = slices.next();
+    if (step.done === true) return step.value;
+  }
+}
+
+/** Yields between slices of the entries. A batch of the usual size is a single slice. */
+export function* encodeBatchInSlices(
+  batch: Batch,
+  location: BatchLocation,
+): Generator<void, EncodedBatch> {
   const state = encodeState(batch);
   let entriesLength = 0;
   for (const entry of batch.entries) entriesLength += entry.bytes.length;
@@ -153,12 +168,25 @@ export function encodeBatch(batch: Batch, location: BatchLocation): EncodedBatch
   const sectors = new SectorWriter(length, tagAt(location));
   sectors.put(header.finish());
   sectors.put(state);
-  for (const entry of batch.entries) sectors.put(entry.bytes);
+  let contentChecksum = 0;
+  let checksumEnd = HEAD_BYTES;
+  let sliceBytes = 0;
+  for (const entry of batch.entries) {
+    if (sliceBytes > 0 && sliceBytes + entry.bytes.length > SLICE_BYTES) {
+      const { written } = sectors;
+      contentChecksum = crc32c(written.subarray(checksumEnd), contentChecksum);
+      checksumEnd = written.length;
+      sliceBytes = 0;
+      yield;
+    }
+    sectors.put(entry.bytes);
+    sliceBytes += entry.bytes.length;
+  }
   const bytes = sectors.finish();
   const commit = batch.commit && putCommitRecord(paddingOf(bytes, length), batch.commit);
 
   // The header checksum covers the content checksum, so it is computed last.
-  header.setU32(CONTENT_CHECKSUM_AT, crc32c(bytes.subarray(HEAD_BYTES)));
+  header.setU32(CONTENT_CHECKSUM_AT, crc32c(bytes.subarray(checksumEnd), contentChecksum));
   const checksum = headerChecksum(header.finish());
   header.setU32(4, checksum);
   bytes.set(header.finish(), TAG_BYTES);

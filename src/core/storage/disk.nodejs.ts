@@ -179,8 +179,9 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
     this.#writeIfRoom({ name, chunks, offset: null }, done);
   }
 
-  writeAt(name: string, { offset, bytes }: FilePart, done: OnDurable): void {
-    this.#writeOrWait({ name, chunks: [bytes], offset }, done);
+  writeAt(name: string, { offset, bytes }: FilePart, done: (ms: number) => void): void {
+    const stop = this.#syncTimer.start();
+    this.#writeOrWait({ name, chunks: [bytes], offset }, () => done(stop()));
   }
 
   tryWriteAt(name: string, { offset, bytes }: FilePart, done: (isWritten: boolean) => void): void {

@@ -62,9 +62,10 @@ export interface Disk extends ReadableDisk {
   tryAppend(name: string, chunks: readonly Uint8Array[], done: (isWritten: boolean) => void): void;
   /**
    * Like `append`, but writes at least one byte at an offset within the file or at its end. It
-   * makes only these bytes durable, and therefore needs only one system call.
+   * makes only these bytes durable, and therefore needs only one system call. `done` gets the
+   * milliseconds that the disk took, without stalls of the process.
    */
-  writeAt(name: string, part: FilePart, done: OnDurable): void;
+  writeAt(name: string, part: FilePart, done: (ms: number) => void): void;
   /** Like `writeAt`, but reports a full disk as `tryAppend` does. */
   tryWriteAt(name: string, part: FilePart, done: (isWritten: boolean) => void): void;
   /**

@@ -51,6 +51,11 @@ export class SectorWriter {
     }
   }
 
+  /** The bytes that have been written so far, with their tags. */
+  get written(): Uint8Array {
+    return this.buffer.subarray(0, this.at);
+  }
+
   finish(): Uint8Array {
     assert(this.buffer.length - this.at < SECTOR_BYTES, "fewer bytes were written than declared");
     return this.buffer;

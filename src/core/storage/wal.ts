@@ -3,14 +3,17 @@
  *
  * Only one append is in flight at a time. Writes that arrive meanwhile join the next append (group
  * commit), so under load many writes share one fsync, and a crash leaves at most one torn append.
- * A write of filler counts as an append.
+ * A write of filler counts as an append. Recovery relies on that, so a disk with slow syncs gets
+ * larger batches (batch-limit.ts), and never several batches for one sync.
  */
 import { assert } from "../../lib/assert.ts";
+import type { Clock } from "../../lib/clock.ts";
 import { currentValue, type Limit } from "../../lib/limit.ts";
 import type { Entry } from "../raft/entry.ts";
 import type { Write } from "../raft/message.ts";
 import { asIndex, type HardState, type Index, type Position } from "../raft/types.ts";
-import { type Batch, encodeBatch } from "./batch.ts";
+import { type Batch, type EncodedBatch, encodeBatchInSlices } from "./batch.ts";
+import { BatchLimit } from "./batch-limit.ts";
 import { type CommitRecord, commitRecordAfter } from "./commit-record.ts";
 import type { Disk, OnDurable } from "./disk.ts";
 import type { MarkEnd } from "./end-marker.ts";
@@ -36,6 +39,10 @@ export interface WalStart {
 export interface WalOptions {
   /** The log begins a new segment when the current one has this size. */
   readonly segmentBytesMax: Limit;
+  /** How large batches may grow while syncs are slow. If omitted, they keep their usual size. */
+  readonly batchBytesMax?: Limit;
+  /** Lets other work run between the slices of a batch. If omitted, they run without a pause. */
+  readonly runtime?: Pick<Clock, "defer">;
   /**
    * Whether the log may use format 2, which preallocates space with filler. Earlier releases cannot
    * read that format, so this must return false while a downgrade is possible. Defaults to false.
@@ -55,9 +62,10 @@ export interface WalCounters {
 }
 
 /**
- * The batch size limit, about 15 ms of encoding on a slow CPU. A single larger write may exceed it.
+ * A new segment costs two more syncs, for its name and for the end marker. So a large batch begins
+ * one only if the current segment has this multiple of the batch's size.
  */
-const BATCH_BYTES_MAX = 2 * 1024 * 1024;
+const LARGE_BATCHES_PER_SEGMENT = 3;
 /** The maximum encoded size of a write, excluding its entries. */
 const WRITE_OVERHEAD_BYTES = 128;
 /**
@@ -100,6 +108,7 @@ type Content = Pick<Batch, "hardState" | "reset" | "entries" | "commit">;
 export class Wal {
   private readonly disk: Disk;
   private readonly options: WalOptions;
+  private readonly batchLimit: BatchLimit;
   private queue: QueuedWrite[] = [];
   private busy = true;
   private hardState: HardState;
@@ -125,6 +134,7 @@ export class Wal {
   constructor(disk: Disk, options: WalOptions, start: WalStart) {
     this.disk = disk;
     this.options = options;
+    this.batchLimit = new BatchLimit(options.batchBytesMax);
     this.hardState = start.hardState;
     this.end = start.end;
     this.pendingReset = start.reset;
@@ -209,9 +219,11 @@ export class Wal {
   private takeGroup(): readonly QueuedWrite[] {
     let count = 0;
     let bytes = 0;
+    let entries = 0;
     for (const { write } of this.queue) {
       bytes += sizeOf(write);
-      if (count > 0 && bytes > BATCH_BYTES_MAX) break;
+      entries += write?.entries.length ?? 0;
+      if (count > 0 && !this.batchLimit.allows(bytes, entries)) break;
       count++;
     }
     return this.queue.splice(0, count);
@@ -250,10 +262,8 @@ export class Wal {
     this.moveEnd(content);
 
     // A reset begins a new segment, so that all older ones can be removed.
-    const begins =
-      this.current === null ||
-      this.current.bytes >= currentValue(this.options.segmentBytesMax) ||
-      content.reset !== null;
+    const contentBytes = sizeOf(content);
+    const begins = content.reset !== null || !this.hasRoomFor(contentBytes);
     const before = begins ? null : this.current;
     if (begins) this.fillerEnd = 0;
     if (begins && this.current !== null) this.disk.closeFile?.(segmentName(this.current.sequence));
@@ -262,31 +272,46 @@ export class Wal {
     const batch = begins
       ? { ...content, hardState: this.hardState, position, allowsFiller }
       : { ...content, position: null, allowsFiller };
-    const { bytes, checksum, commit } = encodeBatch(batch, location);
-    this.chain = checksum;
-    this.commit = commitRecordAfter(this.commit, { hardState: batch.hardState, commit });
-    const written = {
-      sequence,
-      bytes: location.offset + bytes.length,
-      lastIndex: maxIndex(before?.lastIndex ?? asIndex(0), content.entries),
-    };
-    this.current = written;
-    const finish = (): void => {
-      done();
-      const batchesMin = bytes.length > SMALL_BATCH_BYTES ? SMALL_BATCHES_BEFORE_FILLER : 0;
-      this.batchesUntilFiller = Math.max(this.batchesUntilFiller - 1, batchesMin);
-      if (allowsFiller && this.batchesUntilFiller === 0) this.fill(written, () => this.flush());
-      else this.flush();
-    };
-    this.disk.writeAt(segmentName(sequence), { offset: location.offset, bytes }, () => {
-      this.batches++;
-      this.bytesWritten += bytes.length;
-      this.removed = content.reset?.index ?? this.removed;
-      this.keep(written, content.reset !== null);
-      const { markEnd } = this.options;
-      if (markEnd && (begins || commit?.isFinal)) markEnd(written, finish);
-      else finish();
+    const lastIndex = maxIndex(before?.lastIndex ?? asIndex(0), content.entries);
+    this.encode(encodeBatchInSlices(batch, location), ({ bytes, checksum, commit }) => {
+      this.chain = checksum;
+      this.commit = commitRecordAfter(this.commit, { hardState: batch.hardState, commit });
+      const written = { sequence, bytes: location.offset + bytes.length, lastIndex };
+      this.current = written;
+      const finish = (): void => {
+        done();
+        const batchesMin = bytes.length > SMALL_BATCH_BYTES ? SMALL_BATCHES_BEFORE_FILLER : 0;
+        this.batchesUntilFiller = Math.max(this.batchesUntilFiller - 1, batchesMin);
+        if (allowsFiller && this.batchesUntilFiller === 0) this.fill(written, () => this.flush());
+        else this.flush();
+      };
+      this.disk.writeAt(segmentName(sequence), { offset: location.offset, bytes }, (ms) => {
+        this.batchLimit.onDurable(contentBytes, ms);
+        this.batches++;
+        this.bytesWritten += bytes.length;
+        this.removed = content.reset?.index ?? this.removed;
+        this.keep(written, content.reset !== null);
+        const { markEnd } = this.options;
+        if (markEnd && (begins || commit?.isFinal)) markEnd(written, finish);
+        else finish();
+      });
     });
+  }
+
+  /** Whether a batch of this size goes into the current segment. */
+  private hasRoomFor(bytes: number): boolean {
+    if (this.current === null) return false;
+    if (this.current.bytes < currentValue(this.options.segmentBytesMax)) return true;
+    return this.batchLimit.isLarge(bytes) && this.current.bytes < LARGE_BATCHES_PER_SEGMENT * bytes;
+  }
+
+  /** Encodes the first slice at once, and each further one in its own turn of the event loop. */
+  private encode(slices: Generator<void, EncodedBatch>, done: (batch: EncodedBatch) => void): void {
+    const step = slices.next();
+    if (step.done === true) return done(step.value);
+    const { runtime } = this.options;
+    if (runtime === undefined) this.encode(slices, done);
+    else runtime.defer(() => this.encode(slices, done));
   }
 
   /** Writes filler after the last batch, unless unused filler remains or the segment is full. */
@@ -354,7 +379,7 @@ function totalBytes(segments: readonly Segment[]): number {
   return segments.reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
-function sizeOf(write: LogWrite | null): number {
+function sizeOf(write: Pick<LogWrite, "entries"> | null): number {
   if (write === null) return 0;
   let bytes = WRITE_OVERHEAD_BYTES;
   for (const entry of write.entries) bytes += entry.bytes.length;

@@ -24,6 +24,10 @@ export const SEGMENT_BYTES_MAX = 64 * MIB;
 const SEGMENT_BYTES_MIN = 16 * MIB;
 /** The approximate number of segments when the log has its maximum size. */
 const LOG_SEGMENTS = 256;
+/** On a disk with slow syncs, a batch of the log grows to this size. Four fill a segment. */
+export const BATCH_BYTES_MAX = SEGMENT_BYTES_MAX / 4;
+/** A batch is a copy of its entries, so it takes at most this share of the log's limit. */
+const BATCH_LOG_SHARE = 1 / 8;
 /**
  * The share of the disk that triggers a snapshot of the log, and caps history when space is low.
  */
@@ -162,6 +166,8 @@ export interface LogLimits {
   readonly snapshotBytes: number;
   /** The WAL segment size. Large segments slow startup, and small ones fill the directory. */
   readonly segmentBytes: number;
+  /** How large a batch of the WAL may grow while syncs are slow. */
+  readonly batchBytes: number;
 }
 
 /** Returns the limits for the current size of the disk. Raft reads them for every proposal. */
@@ -182,7 +188,8 @@ function logLimitsFor(config: Config, diskBytes: number): LogLimits {
   const snapshotBytes = Math.min(config.snapshotBytes, snapshotBytesMax);
   const usualSegmentBytes = Math.max(SEGMENT_BYTES_MIN, Math.floor(bytesMax / LOG_SEGMENTS));
   const segmentBytes = Math.min(usualSegmentBytes, SEGMENT_BYTES_MAX, snapshotBytes);
-  return { bytesMax, snapshotBytes, segmentBytes };
+  const batchBytes = Math.min(BATCH_BYTES_MAX, Math.floor(bytesMax * BATCH_LOG_SHARE));
+  return { bytesMax, snapshotBytes, segmentBytes, batchBytes };
 }
 
 /**
@@ -222,7 +229,7 @@ export function raftOptions(
     appendEntriesMax: 1024,
     appendBytesMax: MIB,
     // Enough to keep a fast network busy. A larger window would only queue data in the follower's
-    // socket.
+    // socket. Entries that wait for the follower's disk have a higher limit: see raft/leader.ts.
     window: { messages: 64, bytes: 8 * MIB },
     // A turn applies fewer entries if they are slow.
     applyEntriesMax: 1024,

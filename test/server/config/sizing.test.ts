@@ -56,11 +56,17 @@ test("the limits of the log follow the size of the disk, up to their settings", 
     configWith({ "snapshot-bytes": "5000000", "log-memory-bytes": "30000000" }),
     () => diskBytes,
   );
-  expect(limits()).toEqual({ bytesMax: 4e6, snapshotBytes: 1e6, segmentBytes: 1e6 });
+  expect(limits()).toMatchObject({ bytesMax: 4e6, snapshotBytes: 1e6, segmentBytes: 1e6 });
   diskBytes = 64e6;
-  expect(limits()).toEqual({ bytesMax: 8e6, snapshotBytes: 2e6, segmentBytes: 2e6 });
+  expect(limits()).toMatchObject({ bytesMax: 8e6, snapshotBytes: 2e6, segmentBytes: 2e6 });
   diskBytes = 320e6;
-  expect(limits()).toEqual({ bytesMax: 30e6, snapshotBytes: 5e6, segmentBytes: 5e6 });
+  expect(limits()).toMatchObject({ bytesMax: 30e6, snapshotBytes: 5e6, segmentBytes: 5e6 });
+});
+
+test("a batch of the log may take an eighth of the log's memory, and at most 16 MiB", () => {
+  const batchBytes = (logBytes: number) =>
+    logLimits(configWith({ "log-memory-bytes": String(logBytes) }), () => 1e12)().batchBytes;
+  expect([batchBytes(24e6), batchBytes(900e6)]).toEqual([3e6, 16 * 2 ** 20]);
 });
 
 test("too little memory causes a warning that names the minimum", () => {

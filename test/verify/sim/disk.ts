@@ -67,6 +67,7 @@ const UNLIMITED_SPACE = {
 
 export class SimDisk implements Disk {
   private readonly schedule: Schedule;
+  private readonly now: () => number;
   private directory = new Directory();
   private lanes = new Map<string, FileQueue>();
   /** Files whose directory entry this process has synced. */
@@ -78,8 +79,10 @@ export class SimDisk implements Disk {
   /** Writes that are waiting for free space. */
   private stuck: (() => void)[] = [];
 
-  constructor(schedule: Schedule) {
+  /** `now` is the clock that times writes. */
+  constructor(schedule: Schedule, now = () => 0) {
     this.schedule = schedule;
+    this.now = now;
   }
 
   list(): readonly string[] {
@@ -136,7 +139,9 @@ export class SimDisk implements Disk {
     });
   }
 
-  writeAt(name: string, part: FilePart, done: OnDurable): void {
+  writeAt(name: string, part: FilePart, onDurable: (ms: number) => void): void {
+    const startedAt = this.now();
+    const done = () => onDurable(this.now() - startedAt);
     const operation = { kind: "append", name, bytes: part.bytes.length } as const;
     const write = (next: OnDurable): void => {
       if (this.fits(name, part)) return this.start(operation, this.writing(name, part, done), next);
@@ -242,7 +247,7 @@ export class SimDisk implements Disk {
 
   /** Clones the disk's state. In-flight operations never complete on the clone. */
   fork(schedule: Schedule): SimDisk {
-    const copy = new SimDisk(schedule);
+    const copy = new SimDisk(schedule, this.now);
     copy.capacity = this.capacity;
     copy.directory = this.directory.fork();
     return copy;

@@ -27,6 +27,7 @@ export interface SimOptions {
   readonly snapshotEntries: number;
   readonly trailingEntries: number;
   readonly segmentBytesMax: number;
+  readonly batchBytesMax?: number;
   readonly snapshotChunkBytes: number;
   readonly snapshotLogBytes?: number;
   /** Replaces the timing and the tiny limits of Raft. */

@@ -129,7 +129,7 @@ export class SimNode {
     this.random = new Prng(`${deps.seed}/node/${deps.id}`);
     this.clock = new SimClock(deps.events);
     this.diskFaults = new DiskFaults({ ...deps, user: this, random: this.random });
-    this.disk = new SimDisk(this.diskFaults.schedule);
+    this.disk = new SimDisk(this.diskFaults.schedule, () => deps.events.now);
   }
 
   /** Whether the process is running and has opened its data directory. */
@@ -214,6 +214,7 @@ export class SimNode {
         trailingEntries: deps.options.trailingEntries,
       },
       segmentBytesMax: deps.options.segmentBytesMax,
+      batchBytesMax: deps.options.batchBytesMax,
       isArchived: deps.isArchived,
       // Each start writes log format 1 first, as after an upgrade.
       allowsFiller: () => store.commands > 0,

@@ -120,8 +120,10 @@ export const eventLoop: readonly Mutation[] = [
   {
     id: "T1-large-batches",
     breaks: "The log encodes 16 MiB at once, which blocks the event loop for 100 ms.",
-    edits: [{ file: "src/core/storage/wal.ts", from: "_MAX = 2 * 1024", to: "_MAX = 16 * 1024" }],
-    tests: ["test/core/storage/wal.test.ts"],
+    edits: [
+      { file: "src/core/storage/batch.ts", from: "SLICE_BYTES = 2 *", to: "SLICE_BYTES = 16 *" },
+    ],
+    tests: ["test/core/storage/large-batches.test.ts"],
   },
   {
     id: "T1-bodies-copied-often",
