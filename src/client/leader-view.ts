@@ -49,7 +49,9 @@ export function leaderView(caller: Caller, prefix: string): Projection<Leader | 
 /**
  * Whether the oldest key of a list was already the oldest at its last put. The lock's present
  * holder does not show that, because it may have changed since the list. If the put is compacted,
- * the oldest revision decides, as it does on a node.
+ * the oldest revision decides, as it does on a node. If no older key is left there, a waiter looks
+ * exactly like a holder. The key then counts as claimed, or a compaction would hide every leader
+ * until its next renewal.
  */
 async function isClaimed(caller: Caller, first: Entry, list: ListedQueue): Promise<boolean> {
   for (let revision = first.modRevision; revision < list.revision; ) {

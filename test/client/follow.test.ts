@@ -466,4 +466,13 @@ describe("observe", () => {
     cluster.compacted = compacted;
     expect((await observe(cluster)).seen).toEqual([leader]);
   });
+
+  // From revision 5 on, this queue is identical to the one with the unclaimed key.
+  test.each([0, 5])("after a compaction to %i, a claimed key leads", async (compacted) => {
+    const cluster = new ScriptedCluster();
+    const writes = [{ other: "0" }, { a: "second" }, { other: "1" }, { y: null }, { other: "2" }];
+    for (const changes of writes) cluster.write(changes);
+    cluster.compacted = compacted;
+    expect((await observe(cluster)).seen).toEqual(["second"]);
+  });
 });
