@@ -47,7 +47,7 @@ function put(cluster: ReliableCluster, node: SimNode, value: Uint8Array): void {
 test.each([
   { syncMs: 500, valueBytes: 400_000, writesPerSync: 10 },
   { syncMs: 200, valueBytes: 40_000, writesPerSync: 100 },
-  { syncMs: 1_000, valueBytes: 1_200_000, writesPerSync: 5 },
+  { syncMs: 1_000, valueBytes: 1_200_000, writesPerSync: 7 },
 ])(
   "a follower with syncs of $syncMs ms is a few syncs behind writes of $valueBytes bytes",
   async ({ syncMs, valueBytes, writesPerSync }) => {

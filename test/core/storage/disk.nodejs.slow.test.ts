@@ -68,6 +68,12 @@ describe("files", () => {
     expect(disk.read("a")).toEqual(text("ONE three!"));
   });
 
+  test("writeAt reports its duration", async () => {
+    const { promise, resolve } = Promise.withResolvers<number>();
+    disk.writeAt("a", { offset: 0, bytes: text("one") }, resolve);
+    expect(await promise).toBeGreaterThan(0);
+  });
+
   test("tryAppend reports a full disk asynchronously", async () => {
     path = join(root, "small");
     const small = await openNodeDisk({ path, fail: failed });

@@ -75,6 +75,18 @@ export const slowDisks: readonly Mutation[] = [
     edits: [{ file: leader, from: "overdue && !sent", to: "false" }],
   },
   {
+    id: "E17-batches-never-grow",
+    breaks: "A follower with slow syncs writes 2 MiB for each, and stalls a failover.",
+    edits: [{ file: "src/core/storage/batch-limit.ts", from: "ms < SLOW_BATCH_MS", to: "true" }],
+    tests: ["test/core/driver/slow-follower.slow.test.ts"],
+  },
+  {
+    id: "E17-received-entries-fill-window",
+    breaks: "A follower with slow syncs gets 8 MiB for two syncs, and stalls a failover.",
+    edits: [{ file: leader, from: "isExtra(), unackedBytesMax)", to: "isExtra())" }],
+    tests: ["test/core/driver/slow-follower.slow.test.ts"],
+  },
+  {
     id: "E17-transfer-ignores-disks",
     breaks: "A transfer ends before slow disks can complete it.",
     edits: [
