@@ -27,6 +27,7 @@ export interface SimOptions {
   readonly snapshotEntries: number;
   readonly trailingEntries: number;
   readonly segmentBytesMax: number;
+  readonly batchBytesMax?: number;
   readonly snapshotChunkBytes: number;
   readonly snapshotLogBytes?: number;
   /** Whether peers notice that the connections of a killed process end. */
