@@ -1,12 +1,10 @@
 /** Invariants I14, I18 and I19 while two or three causes of trouble act together. */
 import { assert } from "../../../src/lib/assert.ts";
 import { bursts, distantMembers, impatientClients, manyLocks } from "./causes.ts";
-import type { LinkCluster } from "./link-cluster.ts";
+import type { LinkCluster, StartCluster } from "./link-cluster.ts";
 import { BYTES_PER_MS_AND_MBIT, FAST } from "./links.ts";
 import { TIMEOUT_MS } from "./reliable-cluster.ts";
 import { leaderOf } from "./sim-node.ts";
-
-type StartCluster = () => Promise<LinkCluster>;
 
 const RECOVERY_MS = 30_000;
 const SETTLED_MS = 20_000;

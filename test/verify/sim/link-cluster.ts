@@ -5,14 +5,18 @@ import { raftOptions } from "../../../src/server/config/sizing.ts";
 import { serviceLimits } from "../../../src/service/limits.ts";
 import { Checker } from "./checker.ts";
 import { type LinkShape, SimLinks } from "./links.ts";
+import type { SimOptions } from "./options.ts";
 import { ReliableCluster, TIMEOUT_MS } from "./reliable-cluster.ts";
 import { leaderOf, type SimNode } from "./sim-node.ts";
 
-export interface LinkClusterOptions {
+export interface LinkClusterOptions extends Partial<SimOptions> {
   readonly nodes: number;
   readonly electionMs: number;
   readonly trace: (line: string) => void;
 }
+
+/** Starts the cluster of a seed. Its nodes take snapshots only if `given` sets a limit for that. */
+export type StartCluster = (given?: Partial<SimOptions>) => Promise<LinkCluster>;
 
 export interface Write {
   readonly sentAt: number;
@@ -31,14 +35,14 @@ export class LinkCluster extends ReliableCluster {
   /** The times of the elections after the first. */
   readonly electedAt: number[] = [];
 
-  constructor(seed: string, { nodes, electionMs, trace }: LinkClusterOptions) {
+  constructor(seed: string, { electionMs, trace, ...given }: LinkClusterOptions) {
     const config = { heartbeatMs: 100, electionMs, leaseDrift: null };
     const raft = { ...raftOptions(config), logBytesMax: GIB };
     const storage = { snapshotEntries: GIB, snapshotLogBytes: GIB, segmentBytesMax: 100_000 };
     const limits = { writes: serviceLimits(electionMs, {}, GIB).writes, valueBytesMax: GIB };
-    super(seed, { nodes, raft, ...storage }, limits);
+    super(seed, { raft, ...storage, ...given }, limits);
     this.network.links = this.links;
-    this.checker = new Checker(nodes);
+    this.checker = new Checker(given.nodes);
     this.trace = (line) => trace(`${this.events.now} ${line}`);
   }
 
@@ -63,12 +67,27 @@ export class LinkCluster extends ReliableCluster {
     for (const { id } of nodes) this.links.shapes.set(id, shape);
   }
 
+  /** Cuts all links between these nodes, in both directions. */
+  cutBetween(nodes: readonly SimNode[]): void {
+    const ids = nodes.map(({ id }) => id);
+    this.trace(`the links between ${ids.join(" ")} are cut`);
+    this.network.partition(ids.flatMap((from) => ids.map((to) => `${from}>${to}`)));
+  }
+
+  /** Makes a linearizable read, and calls `onServed` if it succeeds. */
+  read(node: SimNode, onServed: () => void): void {
+    this.services.hasSettled = true;
+    const onError = (error: unknown) => error instanceof ServiceError || this.errors.push(error);
+    const call = { ...this.call(), consistency: "linearizable", minRevision: null };
+    void this.services.serviceOf(node).reads.get("key", null, call).then(onServed, onError);
+  }
+
   write(node: SimNode, bytes: number, options = {}): Write {
-    const { onEnd = () => {}, timeoutMs = TIMEOUT_MS, isUsual = true } = options;
+    const { onEnd = () => {}, timeoutMs = TIMEOUT_MS, isUsual = true, key = "key" } = options;
     const write: Write = { sentAt: this.events.now, isStored: null, isUsual };
     this.writes.push(write);
     const value = new Uint8Array(bytes);
-    const put = { type: "put", key: "key", value, conditions: [], returnPrevious: false };
+    const put = { type: "put", key, value, conditions: [], returnPrevious: false };
     this.services.hasSettled = true;
     const onError = (error: unknown) => {
       const isExpected = error instanceof ServiceError && this.events.now > write.sentAt;

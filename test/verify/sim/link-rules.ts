@@ -3,7 +3,13 @@ import { assert } from "../../../src/lib/assert.ts";
 import { Prng } from "../../support/prng.ts";
 import type { SimResult } from "./cluster.ts";
 import { COMBINED_RULES } from "./combined-rules.ts";
-import { LinkCluster } from "./link-cluster.ts";
+import { LinkCluster, type StartCluster } from "./link-cluster.ts";
+import {
+  linksChangeTogether,
+  quorumNeedsSnapshots,
+  slowBesideCutLinks,
+  slowLinkMoves,
+} from "./link-fault-rules.ts";
 import { burstOnFastLeader, burstsAmongEquals } from "./burst-rules.ts";
 import { BYTES_PER_MS_AND_MBIT, FAST, type LinkShape } from "./links.ts";
 import { TIMEOUT_MS } from "./reliable-cluster.ts";
@@ -15,9 +21,20 @@ const RECOVERY_MS = 30_000;
 const STEADY_MS = 10_000;
 const OVERLOAD_MS = 110_000;
 
-type StartCluster = () => Promise<LinkCluster>;
-
-const LINK_RULES = [slowMinority, equallySlow, slowMinority, singleWrite];
+const LINK_RULES = [
+  slowMinority,
+  equallySlow,
+  slowBesideCutLinks,
+  singleWrite,
+  slowMinority,
+  linksChangeTogether,
+  slowMinority,
+  quorumNeedsSnapshots,
+  slowMinority,
+  equallySlow,
+  slowBesideCutLinks,
+  slowLinkMoves,
+];
 const LOAD_RULES = [
   renewalsBesideLoad,
   burstOnFastLeader,
@@ -38,10 +55,11 @@ export function linkRulesOf(seed: string): typeof LINK_RULES | null {
 /** The number at the end of the seed selects the rule. Rejects if the rule does not hold. */
 export async function runLinkRule(seed: string, lines: string[]): Promise<SimResult> {
   const random = new Prng(`${seed}/links`);
-  const options = { nodes: random.pick([3, 5]), electionMs: random.pick([500, 1_000]) };
+  const drawn = { nodes: random.pick([3, 5]), electionMs: random.pick([500, 1_000]) };
   const rules = linkRulesOf(seed);
   const rule = rules[Number(/\d*$/.exec(seed)[0]) % rules.length];
-  const { events, writes, checker } = await rule(async () => {
+  const { events, writes, checker } = await rule(async (given = {}) => {
+    const options = { ...drawn, ...given };
     lines.push(`${rule.name} ${JSON.stringify(options)}`);
     const cluster = new LinkCluster(seed, { ...options, trace: (line) => lines.push(line) });
     await cluster.start();
