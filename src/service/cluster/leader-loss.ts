@@ -66,7 +66,8 @@ export class LeaderLoss {
 
   /**
    * Calls `run` once, when no leader message has arrived for an election timeout. This fires
-   * earlier than `whenCutOff`, and also before a normal election. Returns a cancel function.
+   * earlier than `whenCutOff`, and also before a normal election. A planned handover is shorter,
+   * although no leader is known during it. Returns a cancel function.
    */
   whenSilent(run: () => void): () => void {
     this.#silenceCallbacks.add(run);
@@ -76,13 +77,13 @@ export class LeaderLoss {
 
   /** Requires two failed checks in a row: after a pause, timers fire before heartbeats are read. */
   #checkLater(silentChecks: number): void {
-    const { node, leaders, clock, electionMs } = this.#deps;
+    const { node, clock, electionMs } = this.#deps;
     this.#isChecking = this.#silenceCallbacks.size > 0;
     if (!this.#isChecking) return;
     clock.after(electionMs / CHECKS_PER_ELECTION, () => {
       let isSilent = false;
       try {
-        isSilent = leaders.leader === null || (node.status().lastContactMs ?? 0) > electionMs;
+        isSilent = (node.status().lastContactMs ?? Number.POSITIVE_INFINITY) > electionMs;
         if (isSilent && silentChecks > 0) this.#notify(this.#silenceCallbacks);
       } finally {
         this.#checkLater(isSilent ? silentChecks + 1 : 0);

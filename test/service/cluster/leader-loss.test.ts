@@ -22,3 +22,17 @@ test("leader loss detection continues after an exception in one check", () => {
   clock.pass(10);
   expect(onSilent).toHaveBeenCalledOnce();
 });
+
+test("a node that knows no leader counts as silent only after an election timeout", () => {
+  const clock = new ManualClock();
+  const scheduler = new Scheduler(clock);
+  const startedAt = clock.now();
+  const status = () => ({ lastContactMs: clock.now() - startedAt });
+  const deps = { node: { status }, leaders: { leader: null }, scheduler, electionMs: 100 };
+  const onSilent = vi.fn();
+  new LeaderLoss({ ...deps, clock: scheduler.clock }).whenSilent(onSilent);
+  clock.pass(100);
+  expect(onSilent).not.toHaveBeenCalled();
+  clock.pass(25);
+  expect(onSilent).toHaveBeenCalledOnce();
+});
