@@ -186,7 +186,7 @@ export class KvService {
     this.readProbe = new ReadProbe({ ...deps, readBarrier });
     this.sharedRead = new SharedRead({ ...deps, readBarrier });
     const reports = (this.reports = new MemberReports(deps));
-    this.placement = new Placement({ ...deps, guard, reports, electionMs: limits.electionMs });
+    this.placement = new Placement({ ...deps, guard, reports });
     const onLate = (forwardsSlowly: boolean) => this.placement.reportLateWrites(forwardsSlowly);
     const lane = { ...deps, guard, callTimeoutMs, onLate, limits: limits.writes };
     const permissions = (this.permissions = new Permissions({ store, audit }));

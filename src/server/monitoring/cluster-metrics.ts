@@ -22,6 +22,15 @@ export const CLUSTER_METRICS: MetricTable<NodeComponents & { readonly hasBackups
     "The number of leader changes seen.",
     ({ leaders }) => leaders.changesSeen,
   ),
+  quorate_leader_handovers_total: counter(
+    "The number of leadership handovers that this node has started, by cause: " +
+      "slow_link, low_disk, lagging_disk or no_space_in_reach.",
+    ({ service }) =>
+      Object.entries(service.placement.handovers).map(([cause, value]) => ({
+        labels: { cause: cause.replaceAll(" ", "_") },
+        value,
+      })),
+  ),
   etcd_server_heartbeat_send_failures_total: counter(
     "The number of times that this node, as leader, missed a heartbeat.",
     ({ service }) => service.raftStatus().missedHeartbeats,

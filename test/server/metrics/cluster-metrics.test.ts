@@ -1,4 +1,4 @@
-/** The metrics that have a series for each peer. */
+/** The metrics that have a series for each peer or cause. */
 import { expect, test } from "vitest";
 import { Histogram } from "../../../src/lib/histogram.ts";
 import { Metrics } from "../../../src/server/metrics/registry.ts";
@@ -16,4 +16,14 @@ test("a removed member has no series, although the transport still knows it", as
   });
   const text = Buffer.from(await metrics.text()).toString();
   expect(new Set(text.match(/(To|Remote)="\w+"/g))).toEqual(new Set(['To="n2"', 'Remote="n2"']));
+});
+
+test("each cause of a handover has a series", async () => {
+  const { quorate_leader_handovers_total } = CLUSTER_METRICS;
+  const placement = { handovers: { "slow link": 2, "no space in reach": 0 } };
+  const metrics = new Metrics();
+  metrics.register({ quorate_leader_handovers_total }, { service: { placement } });
+  const text = Buffer.from(await metrics.text()).toString();
+  expect(text).toContain('quorate_leader_handovers_total{cause="slow_link"} 2');
+  expect(text).toContain('quorate_leader_handovers_total{cause="no_space_in_reach"} 0');
 });

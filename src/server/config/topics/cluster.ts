@@ -4,6 +4,7 @@ import { z } from "zod";
 import {
   allowedHosts,
   allowedOrigins,
+  booleanValue,
   clientUrls,
   clusterIds,
   durationInUnit,
@@ -151,5 +152,11 @@ export const timing = {
       .toLowerCase()
       .regex(/^(off|[1-9]|[1-4]\d|50)$/, "use off, or a whole number from 1 to 50")
       .transform((text) => (text === "off" ? null : Number(text))),
+  },
+  slowLinkHandover: {
+    value: "bool",
+    help: "Let this node hand over the leadership if its slow link makes writes late.",
+    byDefault: "true",
+    parse: booleanValue(),
   },
 } as const satisfies SettingsTable;

@@ -294,6 +294,11 @@ describe("variables", () => {
     expect(() => run("", { ETCD_CORS: "a b" })).toThrow(/^ETCD_CORS cannot be/);
   });
 
+  test("a QUORATE_* variable turns off the handovers for slow links", () => {
+    const { config } = run("", { QUORATE_SLOW_LINK_HANDOVER: "false" });
+    expect(config.slowLinkHandover).toBe(false);
+  });
+
   test("QUORATE_* variables apply only to settings that etcd's configuration leaves unset", () => {
     expect(run("", { QUORATE_BACKUP_TO: "/b", QUORATE_ELECTION_MS: "70" })).toMatchObject({
       config: { backupTo: "/b", electionMs: 1_000 },
