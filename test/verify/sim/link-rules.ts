@@ -76,7 +76,7 @@ export async function runLinkRule(seed: string, lines: string[]): Promise<SimRes
   };
 }
 
-/** If a majority without the leader could carry the writes, they succeed again within 30 s. */
+/** If a majority without the leader could carry the writes, they soon succeed again. */
 async function slowMinority(start: StartCluster): Promise<LinkCluster> {
   const cluster = await start();
   const { random, nodes, leader } = cluster;
@@ -123,17 +123,33 @@ async function returnLeadership(cluster: LinkCluster, to: SimNode): Promise<void
   await cluster.runUntil("the transfer", TIMEOUT_MS, () => to.leads);
 }
 
-/** The 30 s count from the first write that fails. */
+/** The time that the leader's uplink needs for the entries in transit. */
+function transitMsOf({ links }: LinkCluster, { id, life }: SimNode): number {
+  const bytes = life.node.backlog.links().reduce((sum, link) => sum + link.transitBytes, 0);
+  return bytes / ((links.shapes.get(id) ?? FAST).upMbits * BYTES_PER_MS_AND_MBIT);
+}
+
+/**
+ * Writes succeed again within 30 s of the first that fails. Each leader that hands over may add the
+ * time for the entries that are in transit when it begins.
+ */
 async function expectRecovery(cluster: LinkCluster, healthy: readonly SimNode[]): Promise<void> {
   const { events, nodes, writes } = cluster;
   const onsetAt = events.now;
+  const handingOver = new Set<SimNode>();
+  let allowedMs = RECOVERY_MS;
   for (let healthySince = events.now; events.now - healthySince < STEADY_MS + TIMEOUT_MS; ) {
     await cluster.runFor(500);
+    const leader = leaderOf(nodes);
+    if (leader?.life.node.status().transferTo && !handingOver.has(leader)) {
+      handingOver.add(leader);
+      allowedMs += transitMsOf(cluster, leader);
+    }
     const failed = writes.filter(({ sentAt, isStored }) => sentAt >= onsetAt && isStored === false);
     const [first, last] = [failed.at(0)?.sentAt ?? 0, failed.at(-1)?.sentAt ?? 0];
-    assert(last - first < RECOVERY_MS, "writes fail for 30 s beside a healthy majority");
+    assert(last - first < allowedMs, "writes fail for too long beside a healthy majority");
     assert(events.now - onsetAt < OVERLOAD_MS, "a slow member still leads");
-    healthySince = healthy.includes(leaderOf(nodes)) ? Math.max(healthySince, last) : events.now;
+    healthySince = healthy.includes(leader) ? Math.max(healthySince, last) : events.now;
   }
 }
 

@@ -59,7 +59,9 @@ test.each(sized([5, 6, 33, 42], [5, 6, 33, 35, 42, 144, 266, 455]))(
   },
 );
 
-test.each(sized([1, 3, 64, 520], [1, 2, 3, 4, 5, 6, 7, 8, 64, 78, 204, 520, 536]))(
+const LINK_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8, 10, 11, 46, 64, 78, 204, 520, 536];
+
+test.each(sized([1, 3, 5, 7, 10, 11, 46, 64, 520], LINK_SEEDS))(
   "link seed %i: a slow leader gives way only to a faster majority",
   async (seed) => {
     const run = await runScenario(scenarioOf(`links-${seed}`), { trace: false });
