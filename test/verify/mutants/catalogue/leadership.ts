@@ -75,8 +75,8 @@ export const leadership: readonly Mutation[] = [
     edits: [
       {
         file: "src/core/raft/transfer.ts",
-        from: "transfer === null || core.now < transfer.until",
-        to: "transfer === null || core.now >= 0",
+        from: "core.now >= transfer.until || !canTakeOver(core, leader, transfer.target)",
+        to: "false",
       },
     ],
   },
