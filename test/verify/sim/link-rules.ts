@@ -3,7 +3,13 @@ import { assert } from "../../../src/lib/assert.ts";
 import { Prng } from "../../support/prng.ts";
 import type { SimResult } from "./cluster.ts";
 import { COMBINED_RULES } from "./combined-rules.ts";
-import { LinkCluster } from "./link-cluster.ts";
+import { LinkCluster, type StartCluster } from "./link-cluster.ts";
+import {
+  linksChangeTogether,
+  quorumNeedsSnapshots,
+  slowBesideCutLinks,
+  slowLinkMoves,
+} from "./link-fault-rules.ts";
 import { burstOnFastLeader, burstsAmongEquals } from "./burst-rules.ts";
 import { BYTES_PER_MS_AND_MBIT, FAST, type LinkShape } from "./links.ts";
 import { TIMEOUT_MS } from "./reliable-cluster.ts";
@@ -15,9 +21,20 @@ const RECOVERY_MS = 30_000;
 const STEADY_MS = 10_000;
 const OVERLOAD_MS = 110_000;
 
-type StartCluster = () => Promise<LinkCluster>;
-
-const LINK_RULES = [slowMinority, equallySlow, slowMinority, singleWrite];
+const LINK_RULES = [
+  slowMinority,
+  equallySlow,
+  slowBesideCutLinks,
+  singleWrite,
+  slowMinority,
+  linksChangeTogether,
+  slowMinority,
+  quorumNeedsSnapshots,
+  slowMinority,
+  equallySlow,
+  slowBesideCutLinks,
+  slowLinkMoves,
+];
 const LOAD_RULES = [
   renewalsBesideLoad,
   burstOnFastLeader,
@@ -38,10 +55,11 @@ export function linkRulesOf(seed: string): typeof LINK_RULES | null {
 /** The number at the end of the seed selects the rule. Rejects if the rule does not hold. */
 export async function runLinkRule(seed: string, lines: string[]): Promise<SimResult> {
   const random = new Prng(`${seed}/links`);
-  const options = { nodes: random.pick([3, 5]), electionMs: random.pick([500, 1_000]) };
+  const drawn = { nodes: random.pick([3, 5]), electionMs: random.pick([500, 1_000]) };
   const rules = linkRulesOf(seed);
   const rule = rules[Number(/\d*$/.exec(seed)[0]) % rules.length];
-  const { events, writes, checker } = await rule(async () => {
+  const { events, writes, checker } = await rule(async (given = {}) => {
+    const options = { ...drawn, ...given };
     lines.push(`${rule.name} ${JSON.stringify(options)}`);
     const cluster = new LinkCluster(seed, { ...options, trace: (line) => lines.push(line) });
     await cluster.start();
@@ -58,7 +76,7 @@ export async function runLinkRule(seed: string, lines: string[]): Promise<SimRes
   };
 }
 
-/** If a majority without the leader could carry the writes, they succeed again within 30 s. */
+/** If a majority without the leader could carry the writes, they soon succeed again. */
 async function slowMinority(start: StartCluster): Promise<LinkCluster> {
   const cluster = await start();
   const { random, nodes, leader } = cluster;
@@ -105,17 +123,33 @@ async function returnLeadership(cluster: LinkCluster, to: SimNode): Promise<void
   await cluster.runUntil("the transfer", TIMEOUT_MS, () => to.leads);
 }
 
-/** The 30 s count from the first write that fails. */
+/** The time that the leader's uplink needs for the entries in transit. */
+function transitMsOf({ links }: LinkCluster, { id, life }: SimNode): number {
+  const bytes = life.node.backlog.links().reduce((sum, link) => sum + link.transitBytes, 0);
+  return bytes / ((links.shapes.get(id) ?? FAST).upMbits * BYTES_PER_MS_AND_MBIT);
+}
+
+/**
+ * Writes succeed again within 30 s of the first that fails. Each leader that hands over may add the
+ * time for the entries that are in transit when it begins.
+ */
 async function expectRecovery(cluster: LinkCluster, healthy: readonly SimNode[]): Promise<void> {
   const { events, nodes, writes } = cluster;
   const onsetAt = events.now;
+  const handingOver = new Set<SimNode>();
+  let allowedMs = RECOVERY_MS;
   for (let healthySince = events.now; events.now - healthySince < STEADY_MS + TIMEOUT_MS; ) {
     await cluster.runFor(500);
+    const leader = leaderOf(nodes);
+    if (leader?.life.node.status().transferTo && !handingOver.has(leader)) {
+      handingOver.add(leader);
+      allowedMs += transitMsOf(cluster, leader);
+    }
     const failed = writes.filter(({ sentAt, isStored }) => sentAt >= onsetAt && isStored === false);
     const [first, last] = [failed.at(0)?.sentAt ?? 0, failed.at(-1)?.sentAt ?? 0];
-    assert(last - first < RECOVERY_MS, "writes fail for 30 s beside a healthy majority");
+    assert(last - first < allowedMs, "writes fail for too long beside a healthy majority");
     assert(events.now - onsetAt < OVERLOAD_MS, "a slow member still leads");
-    healthySince = healthy.includes(leaderOf(nodes)) ? Math.max(healthySince, last) : events.now;
+    healthySince = healthy.includes(leader) ? Math.max(healthySince, last) : events.now;
   }
 }
 
