@@ -30,8 +30,8 @@ export async function slowBesideCutLinks(start: StartCluster): Promise<LinkClust
   // Large writes keep the leader's log far ahead of all others.
   if (random.chance(50)) cluster.writeEvery(5_000, 2_000_000 / (nodes.length - 1), [leader]);
   else overloadSlowLeader(cluster);
-  // Of five members, the successor cannot win, and its vote requests delay the next campaign.
-  const pauseMsMax = (nodes.length === 3 ? 6 : 40) * leader.life.raft.core.options.electionMs;
+  // Of five members, the successor cannot win, so the old leader must be elected again.
+  const pauseMsMax = (nodes.length === 3 ? 6 : 8) * leader.life.raft.core.options.electionMs;
   let readAt = events.now;
   for (const end = events.now + 80_000; events.now < end; await cluster.runFor(500)) {
     for (const node of nodes) cluster.read(node, () => (readAt = events.now));

@@ -250,11 +250,11 @@ export class SimNetwork {
       });
       const chunk = { from: source.id, term, name, bytes, offset: at.offset, data };
       const presented = source.presents();
-      this.deliver(source.id, to, (receiver) =>
+      const arrive = (receiver: Receiver) =>
         receiver.receiveSnapshot(chunk, presented, (answer) =>
           this.deliver(to, source.id, () => onResponse(answer)),
-        ),
-      );
+        );
+      this.deliver(source.id, to, arrive, { payload: { bytes: length, lane: "request" } });
     });
   }
 

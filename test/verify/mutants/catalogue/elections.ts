@@ -27,8 +27,8 @@ export const elections: readonly Mutation[] = [
     edits: [
       {
         file: follower,
-        from: "if (core.vote === null) core.setHardState(core.term, m.from);",
-        to: "if (core.vote === null) core.vote = m.from;",
+        from: "core.setHardState(core.term, m.from);",
+        to: "core.vote = m.from;",
       },
     ],
   },
