@@ -52,7 +52,7 @@ test("a follower keeps ticking during constant writes, and detects no pause", as
 
 test("a follower campaigns exactly at its election deadline", async () => {
   const { cluster, follower, core } = await started();
-  for (const node of cluster.nodes) if (node !== follower) node.stop("kill");
+  for (const node of cluster.nodes) if (node !== follower) node.stop("power");
   await cluster.runFor(20);
   const { deadline } = core.electionTimer;
   await cluster.runUntil("a campaign", 2 * ELECTION_MS, () => core.role.kind !== "follower");

@@ -38,7 +38,7 @@ async function start(given = {}, limits = {}) {
     serviceOf,
     /** The follower gets no further entries until it acknowledges these. */
     async fillWindow() {
-      for (const bytes of [3_000, 3_000, 1]) await cluster.settle(put(bytes));
+      for (const bytes of [9_000, 3_000, 1]) await cluster.settle(put(bytes));
     },
     async writeFor(ms) {
       for (const end = events.now + ms; events.now < end; await cluster.runFor(500))
