@@ -107,10 +107,7 @@ function peerServer(parts: NodeComponents, context: Context, activation: Activat
       // etcd's log line, which startup scripts wait for.
       if (config.logsEtcdMessages)
         log.info({ peer: from }, "established TCP streaming connection with remote peer");
-    },
-    onStreamClosed(peer) {
-      // The last messages of a dead leader may have arrived after the loss, and so have ended it.
-      if (transport.isDisconnected(peer)) node.enqueue({ type: "disconnected", peer });
+      return transport.noteIncomingStream(from);
     },
     onReceived: (from, bytes) => monitoring.onReceived(from, bytes),
     onArriving(peer) {

@@ -60,7 +60,10 @@ export function createPeerTransport(
     epochOf: (peer) => peers.get(peer)?.epoch ?? null,
     knownOf: (peer) => peerRegistry.get(peer),
     onUnreachable: (peer) => peerEvents.emit("unreachable", peer),
-    onDisconnected: (peer) => peerEvents.emit("disconnected", peer),
+    onDisconnected(peer) {
+      log.info(`the connections to ${peer} have ended, and no new one could be opened`);
+      peerEvents.emit("disconnected", peer);
+    },
     onSnapshotProblem: throttled((problem: string) =>
       log.warn(
         `a member cannot catch up, because its snapshot keeps failing: ${problem}. Check that ` +

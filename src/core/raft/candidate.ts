@@ -131,7 +131,7 @@ function countVotes(core: Core, role: Candidate): void {
   const { leaderLoss } = core;
   const votes = new Map(role.votes);
   // A lost leader casts no vote, so a split vote is decided without it.
-  if (leaderLoss !== null) votes.set(leaderLoss.leader, false);
+  if (leaderLoss !== null && !votes.has(leaderLoss.leader)) votes.set(leaderLoss.leader, false);
   const result = tally(core.configuration, votes);
   if (result === "won" && core.termIsDurable) becomeLeader(core);
   if (result !== "lost") return;

@@ -7,6 +7,8 @@
  * - It repeats its requests, because the other voters notice the loss at different times.
  * - The state ends with any message from that leader, with another node's election, and with the
  *   ordinary deadline, which the early requests do not move.
+ * - It also ends if too many other voters are unreachable. The fault is then in the network, and an
+ *   election would only race the leader's heartbeats when the network returns.
  *
  * The leader may still be running. That is safe, because only leases rely on a refused vote. A node
  * that promises a lease never has this state. A restarted node may have promised one, so it neither
@@ -14,7 +16,7 @@
  */
 import type { Millis } from "../../lib/clock.ts";
 import type { Random } from "../../lib/random.ts";
-import type { NodeId, Term } from "./types.ts";
+import type { NodeId } from "./types.ts";
 
 const RETRY_MIN_MS = 5;
 /**
@@ -25,15 +27,14 @@ const RETRY_SHARE = 1 / 8;
 
 export class LeaderLoss {
   readonly leader: NodeId;
-  /** The term of that leader. */
-  readonly term: Term;
+  /** The voters to which a connection has failed since the loss. */
+  readonly unreachable = new Set<NodeId>();
   /** When the node next asks for pre-votes or votes. */
   askAt: number;
   private readonly since: Millis;
 
-  constructor(leader: NodeId, term: Term, now: Millis) {
+  constructor(leader: NodeId, now: Millis) {
     this.leader = leader;
-    this.term = term;
     this.since = now;
     this.askAt = now;
   }

@@ -26,6 +26,7 @@ import {
   onSnapshot,
   onTimeoutNow,
   onVote,
+  onVoterUnreachable,
 } from "./follower.ts";
 import { onReadIndex } from "./follower-reads.ts";
 import {
@@ -102,6 +103,7 @@ export class Raft {
         return countOwnVote(core);
       case "unreachable":
         if (core.role.kind === "leader") onUnreachable(core.role, input.peer);
+        else onVoterUnreachable(core, input.peer);
         return;
       case "disconnected":
         return onDisconnected(core, input.peer);

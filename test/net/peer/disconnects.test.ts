@@ -38,12 +38,11 @@ const FAILURES = {
 
 describe.each(Object.entries(FAILURES))("if a new connection %s", (_, accept) => {
   test.each(["destroy", "resetAndDestroy"])("the peer is reported after %s", async (end) => {
-    const { transport, proxy, sockets, onDisconnected } = await streaming();
+    const { proxy, sockets, onDisconnected } = await streaming();
     proxy.accept = accept;
     sockets[0][end]();
     await until("the peer is reported", () => onDisconnected.mock.calls.length > 0);
     expect(onDisconnected.mock.calls).toEqual([[n2]]);
-    expect(transport.isDisconnected(n2)).toBe(true);
   });
 
   test.each([1, 100_000])("a call of %i bytes fails as unsent, and early", async (bytes) => {
@@ -65,13 +64,26 @@ test("a peer that returns gets calls again, and is reported at its next loss", a
     proxy.accept = proxy.forward;
     await until("the peer is connected", () => {
       transport.send(n2, [heartbeatOf(0, 1)]);
-      return !transport.isDisconnected(n2);
+      return transport.stats().get(n2).isConnected;
     });
     expect(await transport.calls.forward(n2, put, LONG_TIMEOUT_MS)).toHaveProperty("positions");
   }
 });
 
 describe("a peer is not reported", () => {
+  test("until its own streams to this node have ended too", async () => {
+    const { transport, proxy, sockets, onDisconnected, onUnreachable } = await streaming();
+    const ends = [transport.noteIncomingStream(n2), transport.noteIncomingStream(n2)];
+    proxy.accept = FAILURES["is closed"];
+    sockets[0].destroy();
+    await until("the handshake has failed", () => onUnreachable.mock.calls.length === 2);
+    for (const end of ends) {
+      expect(onDisconnected).not.toHaveBeenCalled();
+      end();
+    }
+    expect(onDisconnected.mock.calls).toEqual([[n2]]);
+  });
+
   test("if a new handshake succeeds, however distant the peer is", async () => {
     const { transport, sockets, onDisconnected, onUnreachable } = await streaming({
       oneWayMs: 100,

@@ -122,6 +122,35 @@ describe.each([3, 5])("among %i nodes", (nodes) => {
     expect(await cluster.timeToReplace(coreOf(leader).term)).toBeLessThan(500);
   });
 
+  test("a successor that is killed just after a transfer is replaced early too", async () => {
+    const cluster = new Cluster("transfer", { nodes });
+    const { leader, followers } = await cluster.start();
+    const [successor] = followers;
+    leader.life.node.transfer(successor.id, () => {});
+    await cluster.timeToReplace(coreOf(leader).term);
+    await cluster.runFor(100);
+    const { term } = coreOf(successor);
+    successor.stop("kill");
+    expect(await cluster.timeToReplace(term)).toBeLessThan(500);
+  });
+
+  test("a leader stays if all connections end, and its own return last", async () => {
+    const cluster = new Cluster("proxies", { nodes });
+    const { leader, followers } = await cluster.start();
+    const { term } = coreOf(leader);
+    const ids = cluster.nodes.map(({ id }) => id);
+    cluster.network.partition(ids.flatMap((from) => ids.map((to) => `${from}>${to}`)));
+    cluster.disconnect(followers, leader);
+    for (const { life } of followers)
+      for (const peer of ids) life.node.enqueue({ type: "unreachable", peer });
+    await cluster.runFor(300);
+    cluster.cut(followers, leader);
+    await cluster.runFor(300);
+    cluster.network.partition([]);
+    await cluster.runFor(300);
+    expect(cluster.nodes.map((node) => coreOf(node).term)).toEqual(Array(nodes).fill(term));
+  });
+
   test("with lease reads, the followers wait for the election timeout", async () => {
     const cluster = new Cluster("lease", { nodes });
     for (const node of cluster.nodes) node.leaseMs = LEASE_MS;
@@ -154,7 +183,23 @@ test("the leader's refusal of a pre-vote ends the loss too", async () => {
   const about = { from: leader.id, to: core.id, term: core.term, round: core.round };
   const message = { ...about, type: "preVoteResponse", granted: false };
   raft.step({ type: "message", message }, core.now);
-  expect(core).toMatchObject({ leader: leader.id, hasLiveLeader: true });
+  // The response may come from a restarted process, which does not lead.
+  expect(core).toMatchObject({ role: { kind: "follower", leader: null }, hasLiveLeader: true });
+});
+
+test("an election ends soon if the voter returns to the leader after its pre-vote", async () => {
+  const cluster = new Cluster("race", { nodes: 3, diskMaxMs: 1 });
+  const { leader, followers } = await cluster.start();
+  const [candidate, voter] = followers.toSorted((a, b) => a.id.localeCompare(b.id));
+  const { term } = coreOf(leader);
+  candidate.diskFaults.extraSyncMs = () => (coreOf(candidate).role.kind === "leader" ? 0 : 200);
+  cluster.cut(followers, leader);
+  await cluster.runFor(20);
+  cluster.disconnect(followers, leader);
+  await cluster.runUntil("a campaign", 500, () => coreOf(candidate).term > term);
+  cluster.network.partition([]);
+  await cluster.runUntil("a heartbeat", 100, () => coreOf(voter).hasLiveLeader);
+  expect(await cluster.timeToReplace(term)).toBeLessThan(1_000);
 });
 
 test("a restart that turns lease reads off does not break the promise of the lease", async () => {

@@ -122,18 +122,14 @@ export class SimNetwork {
     else this.receivers.set(id, receiver);
   }
 
-  /**
-   * Ends the connections of a killed process. As in production, the other nodes notice that twice:
-   * at once, and after its last message.
-   */
+  /** Ends the connections of a killed process. Its peers notice that after its last message. */
   endConnections(peer: NodeId): void {
     if (!this.options.endsConnections) return;
+    const options = { once: true, payload: { ...SMALL_CALL, lane: "main" } } as const;
+    const afterMs = this.links === null ? this.options.delayMaxMs + 1 : 0;
     for (const id of this.receivers.keys()) {
-      const notify = (payload: Payload) =>
-        this.deliver(peer, id, (receiver) => receiver.disconnected(peer), { once: true, payload });
-      notify(SMALL_CALL);
-      const afterMs = this.links === null ? this.options.delayMaxMs + 1 : 0;
-      this.events.after(afterMs, () => notify({ ...SMALL_CALL, lane: "main" }));
+      const notify = () => this.deliver(peer, id, (each) => each.disconnected(peer), options);
+      this.events.after(afterMs, notify);
     }
   }
 

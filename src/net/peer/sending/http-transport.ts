@@ -58,7 +58,7 @@ export interface TransportOptions {
   knownOf?(peer: NodeId): KnownPeer | null;
   /** Called when messages to the peer may be lost. */
   onUnreachable(peer: NodeId): void;
-  /** Called when the peer has closed its stream, and no new one could be opened. */
+  /** Called when the peer has closed all its streams, and no new one could be opened. */
   onDisconnected?(peer: NodeId): void;
   /** Called when the peer rejects this node for a new reason. `text` is a log message. */
   onRefused(peer: NodeId, code: RefusalCode, text: string): void;
@@ -133,6 +133,7 @@ export class HttpTransport {
   readonly #peers = new Map<NodeId, Peer>();
   /** Links to peers that have left or moved. Each closes when its in-flight calls finish. */
   readonly #leaving = new Set<PeerLink>();
+  readonly #incoming = new Set<{ readonly peer: NodeId }>();
   #closed = false;
 
   constructor(options: TransportOptions) {
@@ -175,9 +176,14 @@ export class HttpTransport {
     return this.#peers.get(peer)?.messages.retryNow() ?? false;
   }
 
-  /** Whether `onDisconnected` was called, and the peer has not responded to a handshake since. */
-  isDisconnected(peer: NodeId): boolean {
-    return this.#peers.get(peer)?.link.isDisconnected ?? false;
+  /** Records a stream that the peer has opened to this node. Returns the function for its end. */
+  noteIncomingStream(peer: NodeId): () => void {
+    const stream = { peer };
+    this.#incoming.add(stream);
+    return () => {
+      this.#incoming.delete(stream);
+      this.#reportIfDisconnected(peer);
+    };
   }
 
   /** Sends a snapshot file, and cancels any other to this peer. Calls `done` once. */
@@ -239,6 +245,15 @@ export class HttpTransport {
     await Promise.all([...this.#leaving].map((link) => link.close()));
   }
 
+  /**
+   * While a stream from the peer is open, the peer may be running behind a failed proxy. If it has
+   * crashed, its last messages are still arriving, and would end an early election.
+   */
+  #reportIfDisconnected(id: NodeId): void {
+    if (this.#peers.get(id)?.link.isDisconnected !== true) return;
+    if (![...this.#incoming].some(({ peer }) => peer === id)) this.#options.onDisconnected?.(id);
+  }
+
   #callerOf(call: PeerCall) {
     return (id: NodeId, request: unknown, timeoutMs: number): Promise<unknown> => {
       const peer = this.#peers.get(id);
@@ -250,7 +265,7 @@ export class HttpTransport {
   #createPeer(id: NodeId, url: string): Peer {
     const { self, limits, random } = this.#options;
     const { connectTimeoutMs, backoffMinMs, backoffMaxMs } = limits;
-    const link: PeerLink = new PeerLink({
+    const link = new PeerLink({
       self,
       peer: id,
       url,
@@ -260,10 +275,7 @@ export class HttpTransport {
       epoch: () => this.#options.epochOf(id),
       known: () => this.#options.knownOf?.(id) ?? null,
       onRefused: (peer, code, text) => this.#options.onRefused(peer, code, text),
-      onDisconnected: () => {
-        // The link to a former address fails because this node closes it.
-        if (this.#peers.get(id)?.link === link) this.#options.onDisconnected?.(id);
-      },
+      onDisconnected: () => this.#reportIfDisconnected(id),
     });
     const messages = new MessageSender({
       link,

@@ -51,10 +51,8 @@ export interface PeerServerOptions extends PeerRequestDeps {
    * is false if the call shows that a running node of that cluster has made it.
    */
   readonly onForeignCluster: (mismatch: ClusterMismatch, mayBeUnstarted: boolean) => void;
-  /** Called when a node has opened a stream. */
-  readonly onStream?: (from: NodeId) => void;
-  /** Called when such a stream has ended, after its last request. */
-  readonly onStreamClosed?: (from: NodeId) => void;
+  /** Called when a node has opened a stream. Returns the function to call when it has ended. */
+  readonly onStream?: (from: NodeId) => () => void;
   /** Called with the number of bytes that a node has sent on a stream. */
   readonly onReceived: (from: NodeId, bytes: number) => void;
   /** Called repeatedly while a member's message or request takes long to arrive. */

@@ -36,8 +36,7 @@ export interface StreamServerOptions extends PeerRequestDeps {
   /** The shortest interval between reports of progress. */
   readonly progressMs: number;
   senderOf(request: FastifyRequest): Sender;
-  readonly onStream?: (from: NodeId) => void;
-  readonly onStreamClosed?: (from: NodeId) => void;
+  readonly onStream?: (from: NodeId) => () => void;
   /** Called for each chunk received from a peer, with the chunk's size. */
   onReceived(from: NodeId, bytes: number): void;
   /** Called repeatedly while one frame takes long to arrive. */
@@ -103,10 +102,10 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     );
     const stream = new ServedStream(socket, sender, options);
     served.add(stream);
-    options.onStream?.(sender.from);
+    const onClosed = options.onStream?.(sender.from);
     socket.once("close", () => {
       served.delete(stream);
-      options.onStreamClosed?.(sender.from);
+      onClosed?.();
     });
     return reply;
   });
