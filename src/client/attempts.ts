@@ -114,6 +114,8 @@ export function mayConnectAgain(
   { failures, unreachable, endsAt }: PendingCall,
   { delayMs, clientTimeoutMs }: { readonly delayMs: number; readonly clientTimeoutMs: number },
 ): boolean {
+  // The retry after a crash had no backoff, so a proxy had no time to restart.
+  if (CRASH_CODES.has(failures.at(-unreachable.size - 1)?.code)) return true;
   const causes = failures
     .slice(-unreachable.size)
     .map(({ cause }) => cause as NodeJS.ErrnoException | undefined);

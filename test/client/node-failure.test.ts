@@ -1,8 +1,10 @@
 /** A client with many requests in progress, whose node fails. The nodes are scripted servers. */
-import type { ServerResponse } from "node:http";
+import { once } from "node:events";
+import { createServer, type ServerResponse } from "node:http";
 import { expect, onTestFinished, test } from "vitest";
 import { Caller } from "../../src/client/caller.ts";
 import { QuorateError } from "../../src/client/error.ts";
+import { freePorts } from "../support/ports.ts";
 import { until } from "../support/until.ts";
 import { respond, serve } from "./scripted-node.ts";
 
@@ -131,4 +133,19 @@ test("new requests stay at a slow node if the next one is frozen", async () => {
     return frozen.length > 1;
   });
   expect(new Set(frozen.map(({ req }) => req.url))).toEqual(new Set(["/readyz"]));
+});
+
+test("a call outlasts a short restart of its only endpoint", async () => {
+  const [port] = await freePorts(1);
+  const server = createServer((_, response) => {
+    server.removeAllListeners("request").on("request", (_, next) => respond(next, "back"));
+    server.close();
+    response.destroy();
+    setTimeout(() => server.listen(port, "127.0.0.1"), 30);
+  });
+  onTestFinished(() => void server.close());
+  await once(server.listen(port, "127.0.0.1"), "listening");
+  const caller = new Caller({ endpoints: [`http://127.0.0.1:${port}`], timeoutMs: 20_000 });
+  onTestFinished(() => caller.close());
+  expect(await caller.call(WRITE)).toBe("back");
 });

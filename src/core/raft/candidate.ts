@@ -41,24 +41,39 @@ export function advanceEarlyElection(core: Core, loss: LeaderLoss): void {
   loss.postpone(core.mayVoteAt);
   if (core.now >= loss.askAt) {
     loss.scheduleRetry(core.now, core.options.random);
-    askEarly(core);
+    askEarly(core, loss);
   }
   core.requestTick(loss.askAt);
 }
 
 /**
  * A voter refuses a pre-vote, and ignores a vote, until it has lost the leader too. A repeated
- * request keeps its round, so that slow responses still count.
+ * pre-vote keeps its round, so that slow responses still count. It also goes to those that have
+ * granted it, because they may have heard from the leader since.
  */
-function askEarly(core: Core): void {
-  const { role, otherVoters } = core;
-  if (role.kind === "precandidate") {
-    const missing = otherVoters.filter((id) => role.votes.get(id) !== true);
-    return requestPreVotes(core, missing);
+function askEarly(core: Core, loss: LeaderLoss): void {
+  const { role } = core;
+  if (role.kind === "candidate") {
+    const silent = core.otherVoters.filter((id) => !role.votes.has(id));
+    return requestVotes(core, silent, false);
   }
-  if (role.kind !== "candidate") return startPreVote(core);
-  const silent = otherVoters.filter((id) => !role.votes.has(id));
-  requestVotes(core, silent, false);
+  if (loss.preVotes === null) core.round += 1;
+  loss.preVotes ??= new Map();
+  requestPreVotes(core);
+  countEarlyPreVote(core, loss, { from: core.id, granted: true });
+}
+
+function countEarlyPreVote(
+  core: Core,
+  loss: LeaderLoss,
+  { from, granted }: Pick<MessageOf<"preVoteResponse">, "from" | "granted">,
+): void {
+  const { preVotes } = loss;
+  if (preVotes === null || !core.mayCampaign) return;
+  preVotes.set(from, granted);
+  if (tally(core.configuration, preVotes) !== "won") return;
+  loss.preVotes = null;
+  campaign(core, false);
 }
 
 /**
@@ -69,18 +84,20 @@ function startPreVote(core: Core): void {
   core.round += 1;
   const votes = new Map([[core.id, true]]);
   core.role = { kind: "precandidate", round: core.round, votes };
-  requestPreVotes(core, core.otherVoters);
+  requestPreVotes(core);
   countPreVotes(core, votes);
 }
 
-function requestPreVotes(core: Core, voters: readonly NodeId[]): void {
+function requestPreVotes(core: Core): void {
   const { lastIndex, lastTerm } = core.log;
-  for (const peer of voters) {
+  for (const peer of core.otherVoters) {
     core.send(peer, { type: "preVote", round: core.round, lastIndex, lastTerm });
   }
 }
 
 export function onPreVoteResponse(core: Core, m: MessageOf<"preVoteResponse">): void {
+  if (core.leaderLoss !== null && m.round === core.round)
+    return countEarlyPreVote(core, core.leaderLoss, m);
   if (core.role.kind === "follower") return onPollResponse(core, core.role, m);
   if (core.role.kind !== "precandidate" || core.role.round !== m.round) return;
   if (!isVoter(core.configuration, m.from)) return;
@@ -128,13 +145,19 @@ function requestVotes(core: Core, voters: readonly NodeId[], isTransfer: boolean
 }
 
 function countVotes(core: Core, role: Candidate): void {
-  const { leaderLoss } = core;
-  const votes = new Map(role.votes);
-  // A lost leader casts no vote, so a split vote is decided without it.
-  if (leaderLoss !== null && !votes.has(leaderLoss.leader)) votes.set(leaderLoss.leader, false);
-  const result = tally(core.configuration, votes);
+  const result = tally(core.configuration, role.votes);
   if (result === "won" && core.termIsDurable) becomeLeader(core);
-  if (result !== "lost") return;
+  else if (core.leaderLoss !== null) retryIfSplit(core, role, core.leaderLoss);
+  else if (result === "lost") core.becomeFollower(core.term);
+}
+
+/**
+ * Ends an early election that this node has not won, once all reachable voters have responded. An
+ * earlier retry could depose a rival that is still waiting for its last vote.
+ */
+function retryIfSplit(core: Core, { votes }: Candidate, loss: LeaderLoss): void {
+  const isAwaited = (id: NodeId): boolean => !votes.has(id) && loss.mayRespond(id);
+  if (isAwaited(core.id) || core.otherVoters.some(isAwaited)) return;
   core.becomeFollower(core.term);
-  leaderLoss?.scheduleRetry(core.now, core.options.random);
+  loss.scheduleRetry(core.now, core.options.random);
 }

@@ -3,7 +3,8 @@
  * one. The leader has probably crashed, so the follower does not wait for the election timeout.
  *
  * - The follower asks for pre-votes at once, and grants them to others. So an early election needs
- *   a majority that has lost the leader.
+ *   a majority that has lost the leader. The node stays a follower until it has that majority, so
+ *   its clients see no change if the leader runs.
  * - It repeats its requests, because the other voters notice the loss at different times.
  * - The state ends with any message from that leader, with another node's election, and with the
  *   ordinary deadline, which the early requests do not move.
@@ -29,6 +30,8 @@ export class LeaderLoss {
   readonly leader: NodeId;
   /** The voters to which a connection has failed since the loss. */
   readonly unreachable = new Set<NodeId>();
+  /** The latest responses to the pre-vote. Null if no pre-vote is in progress. */
+  preVotes: Map<NodeId, boolean> | null = null;
   /** When the node next asks for pre-votes or votes. */
   askAt: number;
   private readonly since: Millis;
@@ -37,6 +40,10 @@ export class LeaderLoss {
     this.leader = leader;
     this.since = now;
     this.askAt = now;
+  }
+
+  mayRespond(id: NodeId): boolean {
+    return id !== this.leader && !this.unreachable.has(id);
   }
 
   postpone(time: number): void {

@@ -282,8 +282,9 @@ class RunningNode {
   private grantPrevotes(): void {
     const { core } = this.raft;
     for (const from of NODES) {
-      if (from === core.id || core.role.kind !== "precandidate") continue;
-      const about = { from, to: core.id, term: core.term, round: core.role.round };
+      const isAsking = core.role.kind === "precandidate" || core.leaderLoss?.preVotes;
+      if (from === core.id || !isAsking) continue;
+      const about = { from, to: core.id, term: core.term, round: core.round };
       const message: Message = { ...about, type: "preVoteResponse", granted: true };
       this.raft.step({ type: "message", message }, NOW);
     }

@@ -1,5 +1,6 @@
 /** Elections after the connections to a leader have ended, in simulated time. */
 import { describe, expect, test } from "vitest";
+import { campaign } from "../../../src/core/raft/candidate.ts";
 import { sized } from "../../support/sized.ts";
 import { Checker } from "./checker.ts";
 import { ReliableCluster } from "./reliable-cluster.ts";
@@ -90,6 +91,29 @@ describe.each([
   });
 });
 
+test("the loser of a split vote does not depose a rival that waits for a slow voter", async () => {
+  const cluster = new Cluster("split", { nodes: 5, delayMaxMs: 1, diskMaxMs: 1 });
+  const { leader, followers } = await cluster.start();
+  const [winner, loser, , slow] = followers;
+  const { term } = coreOf(leader);
+  slow.diskFaults.extraSyncMs = () => 300;
+  leader.stop("power");
+  await cluster.runFor(20);
+  for (const node of followers) {
+    const core = coreOf(node);
+    node.life.raft.step({ type: "disconnected", peer: leader.id }, core.now);
+    core.outbox = [];
+  }
+  campaign(coreOf(winner), false);
+  winner.life.node.enqueue({ type: "tick" });
+  campaign(coreOf(loser), false);
+  loser.life.node.enqueue({ type: "tick" });
+  for (const { id } of followers.slice(2))
+    cluster.network.clog(`${loser.id}>${id}`, cluster.events.now + 10);
+  await cluster.timeToReplace(term);
+  expect(coreOf(winner)).toMatchObject({ term: term + 1, role: { kind: "leader" } });
+});
+
 describe.each([3, 5])("among %i nodes", (nodes) => {
   test("a leader that a majority reaches stays", async () => {
     const cluster = new Cluster("minority", { nodes });
@@ -161,16 +185,35 @@ describe.each([3, 5])("among %i nodes", (nodes) => {
   });
 });
 
-test("a failed early pre-vote leaves the ordinary deadline unchanged", async () => {
+test("voters that lose the leader one after another do not add up to a majority", async () => {
+  const cluster = new Cluster("in turn", { nodes: 5 });
+  const { leader, followers } = await cluster.start();
+  const [lasting, ...others] = followers.toSorted((a, b) => a.id.localeCompare(b.id));
+  const { term } = coreOf(leader);
+  for (const other of others) {
+    cluster.cut([lasting, other], leader);
+    await cluster.runFor(20);
+    cluster.disconnect([lasting, other], leader);
+    await cluster.runFor(300);
+    cluster.cut([lasting], leader);
+    await cluster.runFor(600);
+  }
+  expect(coreOf(lasting).term).toBe(term);
+});
+
+test("a failed early pre-vote leaves the leader and the ordinary deadline unchanged", async () => {
   const cluster = new Cluster("deadline", { nodes: 3 });
   const { leader, followers } = await cluster.start();
   const core = coreOf(followers[0]);
   cluster.cut([followers[0]], leader);
   await cluster.runFor(100);
+  const { round } = core;
   const { deadline } = core.electionTimer;
   cluster.disconnect([followers[0]], leader);
   await cluster.runFor(1_000);
-  expect(core.role.kind).toBe("precandidate");
+  expect(core.round).toBeGreaterThan(round);
+  // Its clients see no change of the leader.
+  expect(core).toMatchObject({ role: { kind: "follower" }, leader: leader.id });
   expect(core.electionTimer.deadline).toBe(deadline);
 });
 
@@ -183,8 +226,7 @@ test("the leader's refusal of a pre-vote ends the loss too", async () => {
   const about = { from: leader.id, to: core.id, term: core.term, round: core.round };
   const message = { ...about, type: "preVoteResponse", granted: false };
   raft.step({ type: "message", message }, core.now);
-  // The response may come from a restarted process, which does not lead.
-  expect(core).toMatchObject({ role: { kind: "follower", leader: null }, hasLiveLeader: true });
+  expect(core.hasLiveLeader).toBe(true);
 });
 
 test("an election ends soon if the voter returns to the leader after its pre-vote", async () => {

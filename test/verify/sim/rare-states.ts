@@ -69,11 +69,11 @@ export class RareStates {
     if (log.committed > before.committed) this.committed(core, before.committed);
   }
 
-  private afterLoss({ role, term, leader }: Core, before: PreviousState): void {
+  private afterLoss({ role, term, hasLiveLeader }: Core, before: PreviousState): void {
     const { sometimes } = this;
     if (role.kind === "leader")
       sometimes.saw("a node was elected early, because its connection to the leader had ended");
-    if (before.role === "precandidate" && leader !== null && term === before.term)
+    if (hasLiveLeader && term === before.term)
       sometimes.saw("a leader outlasted the pre-vote of a follower whose connection had ended");
   }
 

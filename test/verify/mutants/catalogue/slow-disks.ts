@@ -55,7 +55,7 @@ export const slowDisks: readonly Mutation[] = [
   {
     id: "E17-prevotes-cross",
     breaks: "Two nodes whose pre-votes cross both become candidates.",
-    edits: [{ file: follower, from: "to < core.id", to: "to === core.id" }],
+    edits: [{ file: follower, from: "&& to < core.id", to: "&& to === core.id" }],
   },
   {
     id: "E17-campaigns-after-granting",
