@@ -1,5 +1,6 @@
 /** Receives request bodies completely or not at all, and within limits. */
 import type { IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
 import { ServiceError } from "../net/request/errors.ts";
 import { INLINE_WORK_BYTES, workingMemoryBytes } from "../net/request/limits.ts";
 import type { RequestScope } from "../net/request/scope.ts";
@@ -25,7 +26,7 @@ export type ReceiveBody = (
  * Receives bodies of at most `defaultLimit` bytes. A large body waits until memory is reserved,
  * and is delivered in its own slice, because parsing it is slow. `onRead` is called for each chunk.
  */
-export function bodyReceiver(defaultLimit: number, onRead: () => void): ReceiveBody {
+export function bodyReceiver(defaultLimit: number, onRead: (socket: Socket) => void): ReceiveBody {
   return (request, scope, limit = defaultLimit) => {
     const declared = Number(request.headers["content-length"] ?? 0);
     if (declared > limit) return Promise.resolve(tooLarge(limit));
@@ -59,7 +60,7 @@ export function bodyReceiver(defaultLimit: number, onRead: () => void): ReceiveB
         if (!scope.buffer(Math.min(declared || limit, PAUSED_BYTES))) finish(overloadedError());
       };
       const onData = (chunk: Buffer) => {
-        onRead();
+        onRead(request.socket);
         if (isFinished) return;
         append(chunks, chunk);
         length += chunk.length;

@@ -51,6 +51,7 @@ import {
 } from "./limits.ts";
 import { checkMessage, toOriginForm } from "./message-checks.ts";
 import { pathOf, urlOf } from "./url.ts";
+import { isRenewal } from "./renewals.ts";
 import { Responder } from "./responses.ts";
 import {
   addNodeRoutes,
@@ -81,7 +82,8 @@ import type { Http2Options } from "../net/listener/http2-server.ts";
 import { CoalescingRequest } from "../net/listener/coalescing-request.ts";
 import { lingerAfterEarlyResponses } from "../net/listener/lingering-close.ts";
 import { Listener } from "../net/listener/listener.ts";
-import { limitPipelines, limitReading } from "../net/listener/pipelining.ts";
+import { limitPipelines } from "../net/listener/pipelining.ts";
+import { limitReading } from "../net/listener/read-limit.ts";
 import { ignoreUpgradeOffers } from "../net/listener/upgrade-offers.ts";
 import { onResponseClosed } from "../net/listener/client.ts";
 import {
@@ -151,14 +153,14 @@ export function createClientServer(options: ClientServerOptions): ClientServer {
     },
   });
   const admit = countHeaders(app.server, requests, renderError);
-  limitPipelines(app.server, { ...PIPELINE_LIMITS, admit }, requests.scheduler);
+  limitPipelines(app.server, { ...PIPELINE_LIMITS, admit, isRenewal }, requests.scheduler);
   ignoreUpgradeOffers(app.server, HEADER_BYTES_MAX);
   lingerAfterEarlyResponses(app.server);
   // Node.js would reject unknown `Expect` headers itself, bypassing limits and without a body.
   app.server.on("checkExpectation", (...exchange) => app.server.emit("request", ...exchange));
   const receiveBody = bodyReceiver(
     bodyBytesMax(options.valueBytesMax ?? 0),
-    limitReading(app.server, requests.scheduler),
+    limitReading(app.server, requests.scheduler, isRenewal),
   );
   runHandlers(app, options, { gate, responder, receiveBody });
   app.setErrorHandler(handleError);

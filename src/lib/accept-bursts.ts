@@ -7,8 +7,9 @@
  * of arrival. Under a steady stream of connections, a cooldown of the same length follows.
  */
 import type { Clock } from "./clock.ts";
+import { TimeBudget } from "./time-budget.ts";
 
-/** A burst delays requests by this much at most, which is about one iteration of a busy node. */
+/** The time budget of a burst, which is about one iteration of a busy node. */
 const BURST_MS_MAX = 50;
 /**
  * After a quiet time, ten bursts may follow each other before cooldowns begin, so that the clients
@@ -19,7 +20,7 @@ const CREDIT_MS = 500;
 const RELEASE_MS = 10;
 
 export class AcceptBursts {
-  readonly #clock: Pick<Clock, "now" | "defer">;
+  readonly #clock: Omit<Clock, "after">;
   readonly #held: (() => void)[] = [];
   /** One arrival starts `watching`. Another in the next iteration suggests a queue. */
   #phase: "idle" | "watching" | "burst" | "releasing" = "idle";
@@ -28,7 +29,7 @@ export class AcceptBursts {
   #hasBacklog = false;
   #cooldownEndsAt = Number.NEGATIVE_INFINITY;
 
-  constructor(clock: Pick<Clock, "now" | "defer">) {
+  constructor(clock: Omit<Clock, "after">) {
     this.#clock = clock;
   }
 
@@ -42,7 +43,9 @@ export class AcceptBursts {
     this.#phase = this.#hasBacklog ? "burst" : "watching";
     this.#clock.defer(() => {
       this.#hasArrival = false;
-      this.#clock.defer(() => this.#continue(this.#clock.now()));
+      this.#clock.defer(() => {
+        this.#continue(this.#clock.now(), new TimeBudget(this.#clock, BURST_MS_MAX));
+      });
     });
   }
 
@@ -51,11 +54,11 @@ export class AcceptBursts {
     this.#held.push(run);
   }
 
-  #continue(startedAt: number): void {
-    if (this.#hasArrival && this.#clock.now() - startedAt < BURST_MS_MAX) {
+  #continue(startedAt: number, budget: TimeBudget): void {
+    if (this.#hasArrival && !budget.isSpent) {
       this.#phase = "burst";
       this.#hasArrival = false;
-      return this.#clock.defer(() => this.#continue(startedAt));
+      return this.#clock.defer(() => this.#continue(startedAt, budget));
     }
     this.#phase = "releasing";
     this.#hasBacklog = this.#hasArrival;
@@ -63,8 +66,8 @@ export class AcceptBursts {
   }
 
   #release(startedAt: number): void {
-    const endsAt = this.#clock.now() + RELEASE_MS;
-    while (this.#held.length > 0 && this.#clock.now() < endsAt) this.#held.shift()?.();
+    const budget = new TimeBudget(this.#clock, RELEASE_MS);
+    while (this.#held.length > 0 && !budget.isSpent) this.#held.shift()?.();
     if (this.#held.length > 0) return this.#clock.defer(() => this.#release(startedAt));
     this.#phase = "idle";
     const now = this.#clock.now();

@@ -7,6 +7,11 @@ export const nodeClock: Clock & Runtime = {
     return performance.now() as Millis;
   },
 
+  cpuTime() {
+    const { user, system } = process.cpuUsage();
+    return (user + system) / 1_000;
+  },
+
   nowWithSuspend: uptimeMs,
 
   after(ms, run) {

@@ -7,6 +7,8 @@ export type Millis = Brand<number, "Millis">;
 export interface Clock {
   /** Monotonic time. It may stop while the machine is suspended. */
   now(): Millis;
+  /** The CPU time of the process in milliseconds. A simulated process is never throttled. */
+  cpuTime?(): number;
   /** Calls `run` once after `ms`. Returns a function that cancels the timer. */
   after(ms: number, run: () => void): () => void;
   /** Calls `run` soon, after pending I/O has been delivered. */

@@ -6,6 +6,7 @@
 import { AcceptBursts } from "./accept-bursts.ts";
 import type { Clock } from "./clock.ts";
 import { type Guard, UNGUARDED } from "./guard.ts";
+import { TimeBudget } from "./time-budget.ts";
 
 /** A guard for request handlers, which must not be able to stop the process. */
 export type RequestGuard = Omit<Guard, "critical">;
@@ -15,7 +16,12 @@ const SLICES_MS = 2;
 /** The maximum number of slices per iteration. With a simulated clock, this is the only limit. */
 const SLICES_MAX = 64;
 /** The time budget per iteration for work that runs immediately instead of in a slice. */
-const INLINE_MS = 20;
+const INLINE_MS = 15;
+/** The further time for each kind of traffic, so that the first to be read starves no other. */
+const SHARE_MS = 5;
+
+/** Renewals are few and small. With a share of their own, they wait behind no other requests. */
+export type Traffic = "HTTP/1" | "HTTP/2" | "renewals";
 
 /**
  * Each slice has its own deferred call. So promises that a slice resolves continue before the next
@@ -43,8 +49,10 @@ export class Scheduler {
    */
   private posted = 0;
   private left = 0;
-  private slicesEndAt: number | null = null;
-  private inlineEndsAt: number | null = null;
+  /** The budgets of this iteration. Each begins with its first use. */
+  private slices: TimeBudget | null = null;
+  private inline: TimeBudget | null = null;
+  private readonly shares = new Map<Traffic, TimeBudget>();
 
   constructor(
     clock: Clock,
@@ -86,17 +94,22 @@ export class Scheduler {
   }
 
   /** Whether this iteration has time left to run small work inline. If not, use `defer`. */
-  hasTime(): boolean {
-    const now = this.loop.now();
-    if (this.inlineEndsAt !== null) return now < this.inlineEndsAt;
-    this.inlineEndsAt = now + INLINE_MS;
-    this.loop.defer(this.endInline);
-    return true;
+  hasTime(traffic?: Traffic): boolean {
+    if (this.inline === null) {
+      this.inline = new TimeBudget(this.loop, INLINE_MS);
+      this.loop.defer(this.endInline);
+      return true;
+    }
+    if (!this.inline.isSpent) return true;
+    if (traffic === undefined) return false;
+    const share = this.shares.get(traffic) ?? new TimeBudget(this.loop, SHARE_MS);
+    this.shares.set(traffic, share);
+    return !share.isSpent;
   }
 
   /** Whether a new request may start now. If not, use `deferStart`. */
-  mayStart(): boolean {
-    return !this.bursts.isActive && this.hasTime();
+  mayStart(traffic: Traffic): boolean {
+    return !this.bursts.isActive && this.hasTime(traffic);
   }
 
   /** Starts a request after the active accept burst, or else in a slice. */
@@ -128,7 +141,8 @@ export class Scheduler {
   }
 
   private readonly endInline = (): void => {
-    this.inlineEndsAt = null;
+    this.inline = null;
+    if (this.shares.size > 0) this.shares.clear();
   };
 
   private readonly step = (): void => {
@@ -136,7 +150,7 @@ export class Scheduler {
       this.left = this.posted;
       this.posted = 0;
       this.due = this.urgent.splice(0);
-      this.slicesEndAt = null;
+      this.slices = null;
     }
     this.left -= 1;
     const urgent = this.due.shift();
@@ -147,9 +161,8 @@ export class Scheduler {
   };
 
   private runSlice(): void {
-    const now = this.loop.now();
-    this.slicesEndAt ??= now + SLICES_MS;
-    if (now >= this.slicesEndAt) return;
+    this.slices ??= new TimeBudget(this.loop, SLICES_MS);
+    if (this.slices.isSpent) return;
     for (const [what, queue] of this.queues) {
       if (this.bursts.isActive && !this.arrivals.has(what)) continue;
       const run = queue.shift();

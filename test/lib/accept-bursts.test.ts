@@ -3,10 +3,14 @@ import { expect, test } from "vitest";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 
 /** Like libuv, each iteration accepts at most one connection. Each client has one request open. */
-function simulate({ queued, clients, untilMs }) {
+function simulate({ queued, clients, untilMs, cores = 1 }) {
   let ms = 0;
   const deferred = [];
-  const scheduler = new Scheduler({ now: () => ms, defer: (run) => deferred.push(run) });
+  const scheduler = new Scheduler({
+    now: () => ms / cores,
+    cpuTime: () => ms,
+    defer: (run) => deferred.push(run),
+  });
   const seen = { accepted: 0, handshakes: 0, slices: 0, raftTurns: 0, iterations: 0, held: 0 };
   const served = Array.from({ length: clients }, () => 0);
   const readable = [...served.keys()];
@@ -27,7 +31,7 @@ function simulate({ queued, clients, untilMs }) {
       scheduler.deferArrival("a handshake", () => seen.handshakes++);
     }
     for (const client of readable.splice(0)) {
-      if (scheduler.mayStart()) serve(client);
+      if (scheduler.mayStart("HTTP/1")) serve(client);
       else scheduler.deferStart("a request", () => (seen.held++, serve(client)));
     }
     scheduler.deferUrgent(() => seen.raftTurns++);
@@ -36,8 +40,8 @@ function simulate({ queued, clients, untilMs }) {
   return { ...seen, leastServed: Math.min(...served) };
 }
 
-test("a busy node accepts many queued connections for each round of its clients", () => {
-  const seen = simulate({ queued: 1_000, clients: 150, untilMs: 400 });
+test.each([1, 0.1])("with %s cores, a busy node accepts many connections in a round", (cores) => {
+  const seen = simulate({ queued: 1_000, clients: 150, untilMs: 400, cores });
   expect(seen).toMatchObject({ accepted: 1_000, handshakes: 1_000 });
 });
 

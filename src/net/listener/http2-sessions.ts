@@ -145,7 +145,7 @@ class Session {
     for (let at = 0; at < chunk.length; at += SLICE_BYTES) {
       if (this.#socket.destroyed) return;
       const hasTurn = mode === "deferred" && at === 0;
-      if (!hasTurn && !scheduler.mayStart()) {
+      if (!hasTurn && !scheduler.mayStart("HTTP/2")) {
         this.#socket.pause();
         const rest = chunk.subarray(at);
         return scheduler.deferStart(TASK_NAME, () =>

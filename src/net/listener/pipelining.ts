@@ -1,49 +1,21 @@
 /**
- * Shares the event loop and the memory of a node fairly between clients.
+ * Starts the requests of HTTP/1 connections when the scheduler has time for them.
  *
- * - Thousands of connections may send requests at the same moment. Parsing them all would delay
- *   heartbeats for seconds, so reading pauses when the iteration's time budget is spent.
- * - A client may send more requests before the first response (pipelining). Only a few of them run
- *   at once, because a few kilobytes can request gigabytes. While more are queued, the connection
- *   is not read. Only reads run in parallel, so that requests take effect in their order
- *   (RFC 9112, section 9.3.2).
+ * A client may send more requests before the first response (pipelining). Only a few of them run at
+ * once, because a few kilobytes can request gigabytes. While more are queued, the connection is not
+ * read. Only reads run in parallel, so that requests take effect in their order (RFC 9112, section
+ * 9.3.2).
  */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import type { Scheduler } from "../../lib/scheduler.ts";
+import type { Scheduler, Traffic } from "../../lib/scheduler.ts";
 import { FairShares } from "../../lib/fair-shares.ts";
 import { HiddenField } from "../../lib/hidden-field.ts";
-import { TransientSet } from "../../lib/transient-map.ts";
 import { hasBodyWithin, isSafe } from "./http-message.ts";
 import { Client, guardConnection } from "./client.ts";
 import { stopParser } from "./nodejs-internals.ts";
 
-type TimeBudget = Pick<Scheduler, "hasTime" | "defer" | "mayStart" | "deferStart" | "guard">;
-
-/**
- * Pauses all client sockets when the iteration's time budget is spent. The budget is checked on
- * each request. Returns a function that checks it for each chunk of a request body.
- */
-export function limitReading(server: Server, scheduler: TimeBudget): () => void {
-  const open = new TransientSet<Socket>();
-  let paused: Socket[] | null = null;
-  const resume = () => {
-    for (const socket of paused ?? []) socket.resume();
-    paused = null;
-  };
-  const onRead = () => {
-    if (paused !== null || scheduler.hasTime()) return;
-    paused = [...open].filter((socket) => !socket.isPaused());
-    for (const socket of paused) socket.pause();
-    scheduler.defer("reading from clients", resume);
-  };
-  server.on("connection", (socket) => {
-    open.add(socket);
-    socket.once("close", () => open.delete(socket));
-  });
-  server.prependListener("request", onRead);
-  return onRead;
-}
+type RequestScheduler = Pick<Scheduler, "mayStart" | "defer" | "deferStart" | "guard">;
 
 export interface PipelineLimits {
   /** How many reads of one connection run concurrently. The others wait. */
@@ -56,6 +28,8 @@ export interface PipelineLimits {
   readonly waitingMax: number;
   /** Called when a request arrives. Returns false if it is closing the connection instead. */
   readonly admit?: (response: ServerResponse) => boolean;
+  /** Renewals have their own share of the time, and wait apart from other requests. */
+  readonly isRenewal?: (request: IncomingMessage) => boolean;
 }
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => void;
@@ -64,7 +38,7 @@ type Handler = (request: IncomingMessage, response: ServerResponse) => void;
 export function limitPipelines(
   server: Server,
   limits: PipelineLimits,
-  scheduler: TimeBudget,
+  scheduler: RequestScheduler,
 ): void {
   const [handle] = server.listeners("request") as Handler[];
   server.removeAllListeners("request");
@@ -84,7 +58,7 @@ export function limitPipelines(
 }
 
 interface PipelineContext extends PipelineLimits {
-  readonly scheduler: TimeBudget;
+  readonly scheduler: RequestScheduler;
   /** The waiting requests, counted by client address. */
   readonly waiting: FairShares;
   /** Runs the request handler for `response.req`. */
@@ -127,7 +101,8 @@ class Pipeline {
   enter(response: ServerResponse): void {
     const { scheduler, inFlightMax, queuedPerConnectionMax, waiting } = this.#context;
     const ahead = this.#waiting.length;
-    if (ahead === 0 && this.#mayRun(response) && scheduler.mayStart()) return this.#begin(response);
+    const isNext = ahead === 0 && this.#mayRun(response);
+    if (isNext && scheduler.mayStart(this.#trafficOf(response))) return this.#begin(response);
     const isExcess = ahead > 0 && ahead + this.#inFlight > inFlightMax;
     if (isExcess) {
       const hasRoom = this.#excess < queuedPerConnectionMax && waiting.hasRoom(this.#address);
@@ -152,6 +127,10 @@ class Pipeline {
   #mayRun({ req }: ServerResponse): boolean {
     if (this.#inFlight === 0) return true;
     return this.#isReading && isSafe(req.method) && this.#inFlight < this.#context.inFlightMax;
+  }
+
+  #trafficOf({ req }: ServerResponse): Traffic {
+    return this.#context.isRenewal?.(req) === true ? "renewals" : "HTTP/1";
   }
 
   #setPaused(isPaused: boolean): void {
@@ -190,7 +169,11 @@ class Pipeline {
     if (this.#isNextScheduled || next === undefined || !this.#mayRun(next)) return;
     // Starts one request per slice, so that connections are served round-robin.
     this.#isNextScheduled = true;
-    this.#context.scheduler.deferStart("a request that has waited", () => this.#beginNext());
+    const { scheduler } = this.#context;
+    const begin = (): void => this.#beginNext();
+    // After an accept burst, `deferStart` would put a renewal behind all requests that were held.
+    if (this.#trafficOf(next) === "renewals") scheduler.defer("a renewal that has waited", begin);
+    else scheduler.deferStart("a request that has waited", begin);
   }
 
   /**

@@ -3,13 +3,19 @@ import { expect, test } from "vitest";
 import { Scheduler } from "../../../src/lib/scheduler.ts";
 
 /** A simulated event loop, in which only the work items advance the clock. */
-function loop() {
+function loop(cores = 1) {
   const deferred = [];
   const done = [];
   let ms = 0;
-  const scheduler = new Scheduler({ now: () => ms, defer: (run) => deferred.push(run) });
+  let throttledMs = 0;
+  const scheduler = new Scheduler({
+    now: () => ms + throttledMs,
+    cpuTime: () => ms,
+    defer: (run) => deferred.push(run),
+  });
   const work = (name: string, takesMs: number) => () => {
     ms += takesMs;
+    throttledMs += takesMs * (1 / cores - 1);
     done.push(name);
   };
   const iterate = () => {
@@ -19,8 +25,8 @@ function loop() {
   return { scheduler, work, iterate, isIdle: () => deferred.length === 0 };
 }
 
-test("task queues share the time budget of an event-loop iteration, round-robin", () => {
-  const { scheduler, work, iterate, isIdle } = loop();
+test.each([1, 0.1])("with %s cores, queues share an iteration's budget round-robin", (cores) => {
+  const { scheduler, work, iterate, isIdle } = loop(cores);
   for (const name of ["a1", "a2", "a3", "a4"]) scheduler.defer("a", work(name, 1));
   scheduler.defer("b", work("b1", 1));
   expect([iterate(), iterate(), iterate()]).toEqual(["a1,b1", "a2,a3", "a4"]);
@@ -40,11 +46,23 @@ test("an iteration runs a bounded number of tasks, even if no time passes", () =
   expect([iterate(), iterate()].map((done) => done.split(",").length)).toEqual([64, 36]);
 });
 
-test("the time budget for inline work resets in the next iteration", () => {
-  const { scheduler, work, iterate } = loop();
+test.each([1, 0.1])("with %s cores, each iteration has a new budget for inline work", (cores) => {
+  const { scheduler, work, iterate } = loop(cores);
   expect(scheduler.hasTime()).toBe(true);
-  work("inline", 25)();
+  work("inline", 10)();
+  expect(scheduler.hasTime()).toBe(true);
+  work("inline", 10)();
   expect(scheduler.hasTime()).toBe(false);
   iterate();
   expect(scheduler.hasTime()).toBe(true);
+});
+
+test("each kind of traffic gets a share, although another has spent the iteration's budget", () => {
+  const { scheduler, work } = loop();
+  const started = ["HTTP/2", "HTTP/1", "renewals", "HTTP/2"].map((traffic) => {
+    let count = 0;
+    for (; scheduler.mayStart(traffic); count++) work(traffic, 1)();
+    return count;
+  });
+  expect(started).toEqual([20, 5, 5, 0]);
 });
