@@ -1,5 +1,5 @@
 /** The state of a call across its attempts, and their timing. */
-import type { Call, Lane } from "./call.ts";
+import type { Call, Lane, OwnConnection } from "./call.ts";
 import { combineFailures } from "./call-failures.ts";
 import { recentNow } from "./clock.ts";
 import type { Wait } from "./connection-queue.ts";
@@ -18,8 +18,6 @@ const RETRY_MIN_MS = 100;
 const WAITED_MIN_MS = 1_000;
 /** Neither minimum exceeds this fraction of the timeout. */
 const TIME_LEFT_SHARE = 1 / 10;
-/** How long a renewal or a release waits for a connection, as a fraction of its timeout. */
-const UPKEEP_WAIT_SHARE = 1 / 8;
 /**
  * How long a write is retried after an attempt with an unknown outcome. This is half of the minimum
  * time for which the cluster retains idempotency keys.
@@ -46,11 +44,24 @@ const RELEASE_BACKOFF_SHARE = 1 / 10;
 /** A crash of the leader can fail a call twice: at that node, and at one that forwards to it. */
 const CRASH_CODES: ReadonlySet<unknown> = new Set(["NO_ANSWER", "FORWARD_FAILED"]);
 
+/** An attempt that continues beside later ones. */
+interface SlowAttempt {
+  /** The index of its endpoint. */
+  readonly node: number;
+  /** Never rejects. */
+  readonly ended: Promise<void>;
+  /** Whether it has ended with an error that allows a retry. */
+  hasFailed: boolean;
+}
+
 /** A call that has no response yet. */
 export interface PendingCall<Body = unknown> {
   /** What the next attempt sends. */
   call: Call;
   readonly lane: Lane;
+  readonly ownConnection: OwnConnection | undefined;
+  /** The index of the endpoint of the latest attempt. */
+  lastNode: number;
   readonly timeoutMs: number;
   /** The deadline of the call, by `now()`. */
   endsAt: number;
@@ -59,8 +70,8 @@ export interface PendingCall<Body = unknown> {
   readonly failures: QuorateError[];
   /** The indexes of the endpoints that the latest attempts could not reach. */
   readonly unreachable: Set<number>;
-  /** Attempts that continue beside later ones. On a slow cluster, the first one ends first. */
-  readonly slow: Promise<unknown>[];
+  /** On a slow cluster, the first one ends first. */
+  readonly slow: SlowAttempt[];
   /** Ends the call with the result of a slow attempt. */
   readonly late: { resolve(body: Body): void; reject(error: QuorateError): void };
 }
@@ -87,23 +98,36 @@ export function retryDelayMs({ failures, call, timeoutMs }: PendingCall): number
   return backoffMs(failures.length, longestMs);
 }
 
-/** The lane of the next attempt. */
-export function laneOf({ lane, slow }: PendingCall): Lane {
-  if (slow.length === 0 || lane === "unlimited") return lane;
-  return lane === "upkeep" ? "unlimited" : "repeats";
-}
-
 /** Describes the wait of the next attempt for a connection. */
 export function waitOf(pending: PendingCall): Wait {
-  const { lane, timeoutMs, signal, failures } = pending;
-  const longestMs = lane === "upkeep" ? timeoutMs * UPKEEP_WAIT_SHARE : timeoutMs;
-  const until = Math.min(recentNow() + longestMs, latestStartOf(pending));
-  return { until, signal, isRetry: failures.length > 0 };
+  const { signal, failures } = pending;
+  return { until: latestStartOf(pending), signal, isRetry: failures.length > 0 };
 }
 
-/** Whether the attempt starts without a free connection. A suspend may have ended the call. */
-export function mayExceedLimit({ lane, endsAt }: PendingCall): boolean {
-  return lane === "upkeep" && recentNow() < endsAt;
+export function runningAttemptsOf({ slow }: PendingCall): SlowAttempt[] {
+  return slow.filter(({ hasFailed }) => !hasFailed);
+}
+
+/** Waits until a running attempt ends. Resolves to whether another one may take its place. */
+export async function mayReplaceAttempt(pending: PendingCall): Promise<boolean> {
+  const running = runningAttemptsOf(pending);
+  await Promise.race(running.map(({ ended }) => ended));
+  return running.some(({ hasFailed }) => hasFailed) && recentNow() < latestRetryOf(pending);
+}
+
+/**
+ * Whether a call is retried until its timeout, regardless of the retry budget and of nodes that
+ * refuse connections. Otherwise a renewal would only wait for its attempt at a frozen node.
+ */
+export function isPersistent(pending: PendingCall): boolean {
+  if (pending.call.kind === "release") return true;
+  return pending.lane === "renewals" && runningAttemptsOf(pending).length > 0;
+}
+
+/** Whether each of the nodes has refused the connection, or still has an attempt of a renewal. */
+export function hasTriedAll(pending: PendingCall, nodeCount: number): boolean {
+  const running = pending.lane === "renewals" ? runningAttemptsOf(pending) : [];
+  return new Set([...pending.unreachable, ...running.map(({ node }) => node)]).size === nodeCount;
 }
 
 /**
@@ -168,7 +192,7 @@ export async function isPendingAfter(attempt: Promise<unknown>, ms: number): Pro
   return Promise.race([attempt.then(() => false), promise]).finally(() => clearTimeout(timer));
 }
 
-/** Lets an attempt continue. It counts as `timeout` until it ends, and may still end the call. */
+/** Lets the latest attempt continue. It counts as `timeout` until it ends, and may end the call. */
 export function keepSlowAttempt<Body>(
   pending: PendingCall<Body>,
   attempt: Promise<Body>,
@@ -179,9 +203,12 @@ export function keepSlowAttempt<Body>(
   const onError = (error: unknown): void => {
     if (signal.aborted || !(error instanceof QuorateError)) return;
     failures[failures.indexOf(timeout)] = error;
-    if (isTransient(error)) return;
+    slow.hasFailed = isTransient(error);
+    if (slow.hasFailed) return;
     // The latest attempt may still be running.
     late.reject(combineFailures([...failures, timeout, error], call));
   };
-  pending.slow.push(attempt.then((body) => late.resolve(body), onError));
+  const ended = attempt.then((body) => late.resolve(body), onError);
+  const slow: SlowAttempt = { node: pending.lastNode, ended, hasFailed: false };
+  pending.slow.push(slow);
 }

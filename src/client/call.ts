@@ -14,17 +14,32 @@ export interface CallOptions {
 export type NoOptions = Readonly<Record<string, never>>;
 
 /**
- * Each lane has its own connections, so a call waits only for calls of the same lane.
+ * Each lane has its own limit on connections, so a call waits only for calls of the same lane.
  *
  * - `ordinary`: all calls that the other lanes do not name.
  * - `local`: reads that need no quorum. Without one, ordinary calls fill their lane.
  * - `locking`: requests for a lock that do not wait for it.
- * - `upkeep`: renewals and releases. A long wait would cost a lock, so it ends on a new connection.
+ * - `renewals`: also their repeats. No other call takes or closes one of their connections.
+ * - `releases`: calls that give up a lock or a lease.
  * - `repeats`: attempts that start beside a slow one, whose connection may be dead.
  * - `unlimited`: the calls of a watch or of a wait for a lock. Each of those holds a connection for
  *   a long time anyway, and sends one request at a time.
  */
-export type Lane = "ordinary" | "local" | "locking" | "upkeep" | "repeats" | "unlimited";
+export type Lane =
+  "ordinary" | "local" | "locking" | "renewals" | "releases" | "repeats" | "unlimited";
+
+/**
+ * A connection that one lock or lease keeps for itself, from its first request on. A saturated node
+ * can take longer than a TTL to accept a new connection.
+ */
+export interface OwnConnection {
+  /** See `HttpRequest.pool`. */
+  readonly pool: string;
+  /** The index of the endpoint that has responded last, which gets the next renewal. */
+  node: number | undefined;
+  /** Leaves the connection to the next lock or lease. Call it once. */
+  readonly release: () => void;
+}
 
 /** The options that only the client's own calls set. */
 export interface InternalCallOptions extends CallOptions {
@@ -32,13 +47,14 @@ export interface InternalCallOptions extends CallOptions {
   readonly hedgeMs?: number | undefined;
   /** The default is `ordinary`. */
   readonly connectionLane?: Lane;
+  readonly ownConnection?: OwnConnection | undefined;
 }
 
 /** Adds a lane to a caller's options. Throws TypeError if they are invalid. */
 export function inLane(connectionLane: Lane, options: InternalCallOptions): InternalCallOptions {
   validateOptions(options);
-  const { timeoutMs, signal, hedgeMs } = options;
-  return { timeoutMs, signal, hedgeMs, connectionLane };
+  const { timeoutMs, signal, hedgeMs, ownConnection } = options;
+  return { timeoutMs, signal, hedgeMs, ownConnection, connectionLane };
 }
 
 /** The options of the reads that a watch or a followed value makes. */

@@ -7,13 +7,14 @@
 import { optional, validateInteger, validateOptions, validateTimeout } from "./arguments.ts";
 import {
   attemptTimes,
+  hasTriedAll,
   isPendingAfter,
+  isPersistent,
   keepSlowAttempt,
-  laneOf,
   latestRetryOf,
   latestStartOf,
   mayConnectAgain,
-  mayExceedLimit,
+  mayReplaceAttempt,
   type PendingCall,
   retriesEndOf,
   retryDelayMs,
@@ -21,7 +22,7 @@ import {
   withTimeoutHeader,
   WRITE_HOLD_MAX_MS,
 } from "./attempts.ts";
-import type { Call, CallOptions, InternalCallOptions, Lane } from "./call.ts";
+import type { Call, CallOptions, InternalCallOptions, OwnConnection } from "./call.ts";
 import {
   closedError,
   combineFailures,
@@ -31,7 +32,7 @@ import {
 } from "./call-failures.ts";
 import { recentNow } from "./clock.ts";
 import { ConnectionQueue } from "./connection-queue.ts";
-import { type Endpoint, type Identity, parseEndpoint, parseEndpoints } from "./endpoint.ts";
+import { type Endpoint, type Identity, parseEndpoints, reportedEndpoint } from "./endpoint.ts";
 import { badResponseError, isTransient, QuorateError } from "./error.ts";
 import {
   HttpClient,
@@ -41,6 +42,7 @@ import {
   withEncodedBody,
 } from "./http-client.ts";
 import { mayOmitKey, withIdempotencyKey, withoutIdempotencyKey } from "./idempotency-key.ts";
+import { Lanes, type Route } from "./lanes.ts";
 import { LinkedController } from "./linked-controller.ts";
 import { throwIfValuesOmitted } from "./omitted-values.ts";
 import { stalls } from "./progress.ts";
@@ -63,8 +65,6 @@ export interface CallerOptions extends TlsOptions, Identity {
 
 /** With fewer, a burst of writes is slower than without a limit. */
 const MAX_CONNECTIONS_DEFAULT = 100;
-/** The size of each further lane as a fraction of the ordinary one. */
-const SIDE_LANE_SHARE = 1 / 2;
 
 /** While a node has not responded to a request for this long, new requests go to the next one. */
 const SILENCE_MS = 500;
@@ -100,7 +100,7 @@ export class Caller {
   readonly #budget = new RetryBudget();
   readonly #closing = new AbortController();
   readonly #maxConnections: number;
-  readonly #lanes = new Map<Lane, ConnectionQueue>();
+  readonly #lanes: Lanes;
   /** The queues of `callOne`, by origin. */
   readonly #nodeQueues = new Map<string, ConnectionQueue>();
   /** The index of the endpoint that gets the next request. */
@@ -115,6 +115,8 @@ export class Caller {
     this.#endpoints = parseEndpoints(options, { scheme, identity: this.#identity });
     this.#timeoutMs = validateTimeout("timeoutMs", options.timeoutMs);
     this.#maxConnections = validateInteger("maxConnections", maxConnections, 1);
+    const nodeCount = this.#endpoints.length;
+    this.#lanes = new Lanes({ maxConnections, nodeCount, currentNode: () => this.#turn });
     this.#http = new HttpClient(options, this.#timeoutMs);
     this.#probes = new ReadinessProbes(this.#http, "/readyz");
     this.#quorumProbes = new ReadinessProbes(this.#http, "/readyz/linearizable_read");
@@ -144,6 +146,11 @@ export class Caller {
     return this.#http.hasConnected;
   }
 
+  /** For the calls of one lock or lease. Returns undefined if it must share connections. */
+  reserveConnection(): OwnConnection | undefined {
+    return this.#lanes.reserveConnection();
+  }
+
   /**
    * Sends a request with retries, and returns the JSON response. Rejects with QuorateError, whose
    * outcome is `unknown` if an attempt may have been applied and no later attempt ruled that out.
@@ -155,6 +162,8 @@ export class Caller {
     const pending: PendingCall<Body> = {
       call: withIdempotencyKey(call),
       lane: options.connectionLane ?? "ordinary",
+      ownConnection: options.ownConnection,
+      lastNode: this.#turn,
       timeoutMs,
       endsAt: recentNow() + timeoutMs + (call.waitMs ?? 0),
       hedgeMs: options.hedgeMs,
@@ -187,14 +196,20 @@ export class Caller {
   async #sendWithRetries<Body>(pending: PendingCall<Body>): Promise<Body> {
     const { signal, failures } = pending;
     for (;;) {
-      const queue = this.#queueOf(laneOf(pending));
+      const route = this.#lanes.routeOf(pending);
+      if (route === null) {
+        if (await mayReplaceAttempt(pending)) continue;
+        break;
+      }
+      const { queue } = route;
       const slot = queue === null ? null : (queue.take() ?? (await queue.wait(waitOf(pending))));
-      if (queue !== null && slot === null && !mayExceedLimit(pending)) {
+      if (queue !== null && slot === null) {
         failures.push(queueTimeoutError());
         break;
       }
-      const turn = slot ?? this.#turn;
-      const result = await this.#attemptUntilSlow(pending, turn, slot === null ? null : queue);
+      const turn = slot ?? route.node ?? this.#turn;
+      pending.lastNode = turn;
+      const result = await this.#attemptUntilSlow(pending, turn, route);
       if (result.kind === "succeeded") return result.body;
       const { error } = result;
       if (error.code === "UNREACHABLE") pending.unreachable.add(turn);
@@ -209,24 +224,17 @@ export class Caller {
       if (result.kind === "final" || !(await this.#backOff(pending, error))) break;
     }
     // A slow attempt may still succeed, and end the call first.
-    if (failures.slice(-1).every(isTransient)) await Promise.all(pending.slow);
+    const slow = failures.slice(-1).every(isTransient) ? pending.slow : [];
+    await Promise.all(slow.map(({ ended }) => ended));
     signal.throwIfAborted();
     throw combineFailures(failures, pending.call);
-  }
-
-  #queueOf(lane: Lane): ConnectionQueue | null {
-    if (lane === "unlimited") return null;
-    const limit = Math.ceil(this.#maxConnections * (lane === "ordinary" ? 1 : SIDE_LANE_SHARE));
-    const queue = this.#lanes.get(lane) ?? new ConnectionQueue(limit, () => this.#turn);
-    this.#lanes.set(lane, queue);
-    return queue;
   }
 
   /** Waits until an attempt ends, or until it is slow and another may start beside it. */
   async #attemptUntilSlow<Body>(
     pending: PendingCall<Body>,
     turn: number,
-    queue: ConnectionQueue | null,
+    { queue, pool }: Route,
   ): Promise<AttemptResult<Body>> {
     const endpoint = this.#endpointOf(turn);
     const request = withEncodedBody(pending.call);
@@ -235,10 +243,13 @@ export class Caller {
     const startedAt = recentNow();
     // No node can apply a request before it has the last chunk.
     const retriesEnd = (): number => retriesEndOf(pending, upload?.progressAt ?? startedAt);
-    const sent = upload === null ? request : { ...request, upload };
+    const sent = { ...request, upload, pool };
     const attempt = this.#attempt(pending, sent, { turn, timeoutMs })
       .finally(() => queue?.release(turn))
-      .then(parseJsonBody<Body>);
+      .then((response) => {
+        if (pending.ownConnection !== undefined) pending.ownConnection.node = turn;
+        return parseJsonBody<Body>(response);
+      });
     try {
       const watch = { endpoint, upload, timeoutMs, hedgeMs };
       if (hedgeMs < timeoutMs && (await this.#isSlow(attempt, watch))) {
@@ -278,7 +289,7 @@ export class Caller {
 
   /** Sends a request to one endpoint without retries, and returns the JSON response. */
   async callOne<Body>(url: string, request: HttpRequest, options: CallOptions): Promise<Body> {
-    const endpoint = this.#endpointAt(url);
+    const endpoint = reportedEndpoint(url, this.#endpoints, this.#identity);
     const timeoutMs = this.#begin(options);
     const { signal } = options;
     const endsAt = recentNow() + timeoutMs;
@@ -349,23 +360,6 @@ export class Caller {
     return endpoint;
   }
 
-  /**
-   * Resolves a URL that a node reported. A configured endpoint with the same origin supplies its
-   * headers and credentials. Other servers get credentials only if they and all endpoints use TLS,
-   * because then both the reporting node and the reported server are authenticated.
-   */
-  #endpointAt(text: string): Endpoint {
-    const requested = parseEndpoint(text);
-    const known =
-      this.#endpoints.find(({ url }) => url === requested.url) ??
-      this.#endpoints.find(({ origin }) => origin === requested.origin);
-    if (known !== undefined) {
-      return { ...requested, headers: { ...known.headers, ...requested.headers } };
-    }
-    const isAllTls = [requested, ...this.#endpoints].every(({ url }) => url.startsWith("https:"));
-    return isAllTls ? parseEndpoint(text, this.#identity) : requested;
-  }
-
   /** Switches to the next endpoint. Concurrent calls that saw the same failure switch only once. */
   #failOver(turn: number): void {
     if (this.#turn === turn) this.#moveTo((turn + 1) % this.#endpoints.length);
@@ -373,7 +367,7 @@ export class Caller {
 
   #moveTo(turn: number): void {
     this.#turn = turn;
-    for (const queue of this.#lanes.values()) queue.admit();
+    this.#lanes.admit();
   }
 
   /**
@@ -458,14 +452,14 @@ export class Caller {
     const { call, endsAt, signal } = pending;
     const isUnsent = error.code === "UNREACHABLE";
     const mayRepeat = call.kind === "once" ? isUnsent : isTransient(error);
-    const isRelease = call.kind === "release";
-    const isAllUnreachable = pending.unreachable.size === this.#endpoints.length;
+    const isAllUnreachable = isUnsent && hasTriedAll(pending, this.#endpoints.length);
     if (!mayRepeat) return false;
     // An unsent request adds no load: it needs no backoff.
     if (isUnsent && !isAllUnreachable && recentNow() < endsAt) return true;
     const ms = retryDelayMs(pending);
     const times = { delayMs: ms, clientTimeoutMs: this.#timeoutMs };
-    if (isAllUnreachable && !isRelease && !mayConnectAgain(pending, times)) return false;
+    const needsTime = isAllUnreachable && !isPersistent(pending);
+    if (needsTime && !mayConnectAgain(pending, times)) return false;
     pending.unreachable.clear();
     if (!this.#reserveRetry(pending, error, ms)) return false;
     await pauseWhileOpen(ms, this.#closing.signal, signal);
@@ -475,9 +469,9 @@ export class Caller {
 
   /** Charges a retry after `delayMs` to the budget. False if it or the deadline allows none. */
   #reserveRetry(pending: PendingCall, error: QuorateError, delayMs: number): boolean {
-    const { failures, call } = pending;
+    const { failures } = pending;
     if (recentNow() + delayMs >= latestRetryOf(pending)) return false;
-    if (call.kind === "release") return true;
+    if (isPersistent(pending)) return true;
     const isFirst = failures.every((each) => each === error || each.code === "UNREACHABLE");
     return (isFirst && NODE_FAILURES.has(error.code)) || this.#budget.spend();
   }

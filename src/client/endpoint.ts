@@ -119,3 +119,24 @@ function unescaped(text: string): string {
     throw new TypeError("the name or password of an endpoint has a % that must be written as %25");
   }
 }
+
+/**
+ * Resolves a URL that a node reported. A configured endpoint with the same origin supplies its
+ * headers and credentials. Other servers get credentials only if they and all endpoints use TLS,
+ * because then both the reporting node and the reported server are authenticated.
+ */
+export function reportedEndpoint(
+  text: string,
+  configured: readonly Endpoint[],
+  identity: Identity,
+): Endpoint {
+  const requested = parseEndpoint(text);
+  const known =
+    configured.find(({ url }) => url === requested.url) ??
+    configured.find(({ origin }) => origin === requested.origin);
+  if (known !== undefined) {
+    return { ...requested, headers: { ...known.headers, ...requested.headers } };
+  }
+  const isAllTls = [requested, ...configured].every(({ url }) => url.startsWith("https:"));
+  return isAllTls ? parseEndpoint(text, identity) : requested;
+}

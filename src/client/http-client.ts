@@ -32,6 +32,8 @@ export interface HttpRequest {
   readonly upload?: Upload | null;
   /** Whether the connection is closed after the response, instead of being pooled. */
   readonly closesConnection?: boolean;
+  /** Names the pool of connections, which other requests can neither occupy nor close. */
+  readonly pool?: string | undefined;
 }
 
 /** A successful response. */
@@ -73,21 +75,19 @@ interface AgentOptions {
 }
 
 export class HttpClient {
-  readonly #agent: Agent;
+  readonly #connect: Connector;
+  /** By the name of their pool. */
+  readonly #agents = new Map<string | undefined, Agent>();
+  #isClosed = false;
   #hasConnected = false;
 
   /** Throws TypeError if the TLS options are invalid. */
   constructor(tls: TlsOptions = {}, timeoutMs = 0, { connector }: AgentOptions = {}) {
     const secureContext = secureContextOf(tls);
-    const connect = withMarkedErrors(
+    this.#connect = withMarkedErrors(
       (connector as Connector | undefined) ??
         connectorWithTimeout(connectTimeoutMs(timeoutMs), secureContext),
     );
-    // HTTP/1.1 costs a node less CPU than HTTP/2 for its HTTP API.
-    this.#agent = createAgent({ connect, headersTimeout: 0, allowH2: false });
-    this.#agent.once("connect", () => {
-      this.#hasConnected = true;
-    });
   }
 
   /** Whether any server has ever accepted a connection. */
@@ -106,7 +106,7 @@ export class HttpClient {
   ): Promise<HttpResponse> {
     const options = { ...optionsFor(endpoint, request), signal, bodyTimeout: 0 };
     try {
-      const response = await this.#agent.request(options);
+      const response = await this.#agentOf(request).request(options);
       const body = await response.body.text();
       // undici frees the connection in the next turn. An earlier request would open a second one.
       // Unlike `setImmediate`, this is not replaced by a test's fake timers.
@@ -125,7 +125,7 @@ export class HttpClient {
       bodyTimeout: STREAM_IDLE_TIMEOUT_MS,
     };
     try {
-      const response = await this.#agent.request(options);
+      const response = await this.#agentOf(request).request(options);
       if (response.statusCode !== 200) checkedStatus(response, await response.body.text());
       checkedStatus(response, "");
       const { headers, body } = response;
@@ -147,7 +147,7 @@ export class HttpClient {
     const timeouts = { headersTimeout: SILENCE_MAX_MS, bodyTimeout: SILENCE_MAX_MS };
     const options = { ...optionsFor(endpoint, request), signal, ...timeouts };
     try {
-      const { statusCode: status, body } = await this.#agent.request(options);
+      const { statusCode: status, body } = await this.#agentOf(request).request(options);
       return { status, chunks: chunksOf(endpoint, body, signal) };
     } catch (error) {
       throw asQuorateError(endpoint, error, signal);
@@ -156,7 +156,21 @@ export class HttpClient {
 
   /** Closes all connections, and aborts their requests. */
   async close(): Promise<void> {
-    await this.#agent.destroy();
+    this.#isClosed = true;
+    await Promise.all([...this.#agents.values()].map((agent) => agent.destroy()));
+  }
+
+  #agentOf({ pool }: HttpRequest): Agent {
+    if (this.#isClosed) throw new Error("the client is closed");
+    const known = this.#agents.get(pool);
+    if (known !== undefined) return known;
+    // HTTP/1.1 costs a node less CPU than HTTP/2 for its HTTP API.
+    const agent = createAgent({ connect: this.#connect, headersTimeout: 0, allowH2: false });
+    agent.once("connect", () => {
+      this.#hasConnected = true;
+    });
+    this.#agents.set(pool, agent);
+    return agent;
   }
 }
 

@@ -61,7 +61,7 @@ export class Lease {
     const startedAt = now();
     const path = pathOf(this.id);
     const call = { kind: "idempotent", method: "PUT", path, headers: newKeyHeader() } as const;
-    const json = await this.#caller.call<LeaseJson>(call, inLane("upkeep", options));
+    const json = await this.#caller.call<LeaseJson>(call, inLane("renewals", options));
     this.#startedAt = Math.max(this.#startedAt ?? startedAt, startedAt);
     return stateOf(json);
   }
@@ -76,9 +76,10 @@ export class Lease {
     if (validateSignal("the signal", signal).aborted) return;
     const lifetime = { startedAt: this.#startedAt ?? now(), ttlMs: this.ttlMs };
     let until = guaranteedValidUntil(lifetime);
+    const ownConnection = this.#caller.reserveConnection();
     try {
       await keepRenewed(lifetime, {
-        renew: (options) => this.#renew(options),
+        renew: (options) => this.#renew({ ...options, ownConnection }),
         onRenewed: (startedAt) => (until = guaranteedValidUntil({ ...lifetime, startedAt })),
         isDue: this.#startedAt === null,
         signal,
@@ -96,6 +97,8 @@ export class Lease {
       const facts = { code: "LEASE_LOST", outcome: "unknown", retryable: false } as const;
       const text = `lease ${this.id} could not be renewed in time`;
       throw new QuorateError(text, { ...facts, cause: error });
+    } finally {
+      ownConnection?.release();
     }
   }
 
@@ -104,7 +107,10 @@ export class Lease {
     validateOptions(options, OPTIONS.call);
     const call = { kind: "write", method: "DELETE", path: pathOf(this.id) } as const;
     type Revoked = { readonly deleted: number; readonly revision: number };
-    const { deleted, revision } = await this.#caller.call<Revoked>(call, inLane("upkeep", options));
+    const { deleted, revision } = await this.#caller.call<Revoked>(
+      call,
+      inLane("releases", options),
+    );
     return { deleted, revision };
   }
 
@@ -137,7 +143,11 @@ export class Leases {
     const startedAt = now();
     const json = { ttl: ttlToSeconds("ttlMs", ttlMs) };
     const call = { kind: "write", method: "POST", path: "/v1/leases", json } as const;
-    const granted = await this.#caller.call<LeaseJson>(call, options);
+    // `keepAlive` gets the connection that was released last, so it finds an open one.
+    const ownConnection = this.#caller.reserveConnection();
+    const granted = await this.#caller
+      .call<LeaseJson>(call, inLane("ordinary", { ...options, ownConnection }))
+      .finally(() => ownConnection?.release());
     return new Lease(this.#caller, { id: granted.id, ttlMs: granted.ttl_ms, startedAt });
   }
 

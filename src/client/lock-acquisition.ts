@@ -11,7 +11,7 @@ import {
   validateOptions,
   validateString,
 } from "./arguments.ts";
-import { inLane } from "./call.ts";
+import { inLane, type OwnConnection } from "./call.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { evenIfClosed } from "./cleanup.ts";
 import { now } from "./clock.ts";
@@ -58,6 +58,7 @@ class Acquisition {
   readonly #options: LockRequest;
   readonly #startedAt = now();
   readonly #roundMs: number;
+  readonly #ownConnection: OwnConnection | undefined;
   /** The unique owner of the next request. */
   #owner: string;
   /** Whether the lock queue may contain a key for `#owner`. */
@@ -70,12 +71,14 @@ class Acquisition {
     this.#options = options;
     this.#roundMs = Math.min(Math.max(options.ttlMs * ROUND_SHARE, ROUND_MIN_MS), ROUND_MAX_MS);
     this.#owner = uniqueOwner(options.owner);
+    this.#ownConnection = caller.reserveConnection();
   }
 
   async run(): Promise<Lock> {
     try {
       return await this.#untilAcquired();
     } catch (error) {
+      this.#ownConnection?.release();
       if (!this.#mayHaveKey) throw error;
       // A leftover key would block other clients. If the delete fails, the key expires by its TTL.
       const deleted = evenIfClosed(this.#caller, LEAVE_TIMEOUT_MS, (caller, timeoutMs) =>
@@ -118,7 +121,9 @@ class Acquisition {
     const headers = this.#keepsPlace ? KEEP_PLACE : {};
     const path = keyPath("locks", name);
     const call = { kind: "once", method: "POST", path, headers, json, waitMs } as const;
-    const options = inLane(this.#options.waitMs > 0 ? "unlimited" : "locking", { signal });
+    const ownConnection = this.#ownConnection;
+    const lane = this.#options.waitMs > 0 ? "unlimited" : "locking";
+    const options = inLane(lane, { signal, ownConnection });
     let startedAt = now();
     const held = await this.#caller.call<LockJson>(call, options).catch((error: unknown) => {
       const code = error instanceof QuorateError ? error.code : null;
@@ -129,9 +134,9 @@ class Acquisition {
     if (now() >= nextRenewalTime({ ttlMs, startedAt })) {
       // After a wait, the client cannot know when the TTL started, so it renews the lock.
       startedAt = now();
-      await renewLock(this.#caller, { name, token: held.token, ttlMs }, { signal });
+      await renewLock(this.#caller, { name, token: held.token, ttlMs }, options);
     }
-    return new Lock(this.#caller, { name, held, lifetime: { ttlMs, startedAt } });
+    return new Lock(this.#caller, { name, held, lifetime: { ttlMs, startedAt }, ownConnection });
   }
 
   /**
@@ -152,7 +157,7 @@ class Acquisition {
   /** Deletes the queue key. Uses a txn, as the key may not fit in a URL. */
   async #deleteKey(caller: Caller, options: CallOptions): Promise<undefined> {
     const key = `${lockQueuePrefix(this.#options.name)}${encodeURIComponent(this.#owner)}`;
-    await runTxn(caller, { success: [{ delete: { key } }] }, inLane("upkeep", options));
+    await runTxn(caller, { success: [{ delete: { key } }] }, inLane("releases", options));
   }
 }
 

@@ -9,7 +9,7 @@
  * `timeoutMs` after the callback has ended.
  */
 import { optional, validateOptions, validateTimeout } from "./arguments.ts";
-import { inLane } from "./call.ts";
+import { type InternalCallOptions, inLane, type OwnConnection } from "./call.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { evenIfClosed } from "./cleanup.ts";
 import { now, sleepUntil } from "./clock.ts";
@@ -77,6 +77,8 @@ interface HeldLock {
   readonly name: string;
   readonly held: LockJson;
   readonly lifetime: Lifetime;
+  /** The connection that has acquired the lock. The lock releases it. */
+  readonly ownConnection: OwnConnection | undefined;
 }
 
 /** A lock that is held, and renewed until it is released. */
@@ -89,6 +91,7 @@ export class Lock {
   /** Aborted when the lock may be lost, with a QuorateError LOCK_LOST as its reason. */
   readonly signal: AbortSignal;
   readonly #caller: Caller;
+  readonly #ownConnection: OwnConnection | undefined;
   readonly #lost = new AbortController();
   /** Aborted when the lock is released or lost. */
   readonly #ended = new LinkedController(this.#lost.signal);
@@ -98,11 +101,12 @@ export class Lock {
   #validUntil: number;
   #isReleased = false;
 
-  constructor(caller: Caller, { name, held, lifetime }: HeldLock) {
+  constructor(caller: Caller, { name, held, lifetime, ownConnection }: HeldLock) {
     this.name = name;
     this.token = held.token;
     this.guard = { key: held.key, createRevision: held.token };
     this.#caller = caller;
+    this.#ownConnection = ownConnection;
     this.signal = this.#lost.signal;
     this.#validUntil = guaranteedValidUntil(lifetime);
     this.#cancelWarning = warnOnClose(caller, name);
@@ -124,7 +128,8 @@ export class Lock {
    * lock, such a failure is ignored.
    */
   async release(options: CallOptions = {}): Promise<void> {
-    const upkeep = inLane("upkeep", validateOptions(options, OPTIONS.call));
+    const { signal } = validateOptions(options, OPTIONS.call);
+    const inItsLane = inLane("releases", { signal, ownConnection: this.#ownConnection });
     const timeoutMs = optional(validateTimeout, "timeoutMs", options.timeoutMs);
     if (this.#isReleased) return;
     this.#ended.abort();
@@ -133,7 +138,7 @@ export class Lock {
     try {
       // A lost lock is released too: no time passes for the cluster while it is down.
       await evenIfClosed(this.#caller, timeoutMs ?? this.#caller.timeoutMs, (caller, leftMs) =>
-        caller.call(call, { ...upkeep, timeoutMs: leftMs }),
+        caller.call(call, { ...inItsLane, timeoutMs: leftMs }),
       );
       this.#isReleased = true;
     } catch (error) {
@@ -158,9 +163,11 @@ export class Lock {
   async #keepRenewing(lifetime: Lifetime): Promise<void> {
     const { name, token } = this;
     const { ttlMs } = lifetime;
+    const ownConnection = this.#ownConnection;
     try {
       await keepRenewed(lifetime, {
-        renew: (options) => renewLock(this.#caller, { name, token, ttlMs }, options),
+        renew: (options) =>
+          renewLock(this.#caller, { name, token, ttlMs }, { ...options, ownConnection }),
         onRenewed: (startedAt) => {
           this.#validUntil = guaranteedValidUntil({ ttlMs, startedAt });
         },
@@ -173,6 +180,8 @@ export class Lock {
         await sleepUntil(this.#validUntil, this.#ended.signal, { ref: false });
       }
       this.#markLost(error);
+    } finally {
+      ownConnection?.release();
     }
   }
 
@@ -222,12 +231,12 @@ export function stripOwnerSuffix(unique: string): string {
 export function renewLock(
   caller: Caller,
   { name, token, ttlMs }: { readonly name: string; readonly token: number; readonly ttlMs: number },
-  options: CallOptions,
+  options: InternalCallOptions,
 ): Promise<unknown> {
   const json = { token, ttl: ttlMs / 1_000 };
   const path = keyPath("locks", name);
   const call = { kind: "idempotent", method: "PUT", path, json, headers: newKeyHeader() } as const;
-  return caller.call(call, inLane("upkeep", options));
+  return caller.call(call, inLane("renewals", options));
 }
 
 function lockLost(name: string, cause: unknown): QuorateError {

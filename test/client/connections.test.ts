@@ -54,12 +54,14 @@ test.each(
     renewals: (_, lease) => lease.renew(),
     "locks without a wait": (client) => client.withLock("l", LASTING, () => {}),
   }),
-)("300 parallel %s succeed on few connections", async (_name, call) => {
+)("300 parallel %s succeed on few connections", async (name, call) => {
+  // Locks have connections of their own, and two further lanes.
+  const limit = name.startsWith("locks") ? 3 * SIDE_LIMIT : LIMIT;
   const node = await nodeThatHolds(/^$/);
   const client = clientOf({ endpoints: [node.url], ...PATIENT });
   const lease = await client.leases.find(7);
   await Promise.all(Array.from({ length: 300 }, () => call(client, lease)));
-  expect(node.sockets.size).toBeLessThanOrEqual(LIMIT);
+  expect(node.sockets.size).toBeLessThanOrEqual(limit);
 });
 
 test("the default is 100 connections to a node", async () => {
@@ -205,16 +207,13 @@ describe.each(
   });
 });
 
-test("renewals and releases that have waited for a while get further connections", async () => {
-  const node = await nodeThatHolds(/^(PUT|DELETE)/);
+test("a renewal does not wait behind releases", async () => {
+  const node = await nodeThatHolds(/^DELETE/);
   const client = clientOf({ endpoints: [node.url], ...PATIENT, maxConnections: 1 });
-  const [lease, lock] = [await client.leases.find(7), await client.lock("l", LASTING)];
-  void many(1, () => lease.revoke());
+  const lease = await client.leases.find(7);
+  void many(3, () => lease.revoke());
   await node.holds(1);
-  const calls = [lease.renew({ timeoutMs: 8_000 }), lock.release({ timeoutMs: 8_000 })];
-  await Promise.race([node.holds(3), ...calls]);
-  for (const response of node.held) respond(response, BODY);
-  await Promise.all(calls);
+  expect(await lease.renew()).toMatchObject({ id: 7 });
 });
 
 /** Only the client's own calls can set the time after which a call is slow. */

@@ -36,7 +36,10 @@ function cluster(ttlMs = TTL_MS) {
   const renew = vi.fn(async (_options) => granted);
   const call = async ({ method }, options) => (method === "PUT" ? renew(options) : granted);
   const closed = new AbortController().signal;
-  return { caller: { call, closed } as unknown as Caller, renew };
+  return {
+    caller: { call, closed, reserveConnection: () => undefined } as unknown as Caller,
+    renew,
+  };
 }
 
 /** Each returns a signal that aborts on a loss. */
@@ -173,7 +176,7 @@ test("a write is not retried after a suspend that outlasts its idempotency key",
   expect(request).toHaveBeenCalledTimes(1);
 });
 
-test.each(["ordinary", "upkeep"])(
+test.each(["ordinary", "releases"])(
   "a waiting write of the lane %s is not sent after a suspend that outlasts its timeout",
   async (connectionLane) => {
     const request = vi.spyOn(HttpClient.prototype, "request");
