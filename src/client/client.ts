@@ -51,10 +51,12 @@ import {
   type Change,
   jsonCodec,
   TEXT_CODEC,
+  type UpdateDeps,
   updateKey,
   type UpdateOptions,
   type UpdateResult,
 } from "./update.ts";
+import { UpdateTurns } from "./update-turns.ts";
 import { Quotas, type Top, topOf, type Usage, usageOf, type UsageOptions } from "./usage.ts";
 import { Users } from "./users.ts";
 import type { Entry, Value } from "./values.ts";
@@ -116,6 +118,7 @@ export class QuorateClient {
   /** Limits on the keys and bytes under a prefix. */
   readonly quotas: Quotas;
   readonly #caller: Caller;
+  readonly #updates: UpdateDeps;
 
   /** Connects lazily. Throws TypeError if an endpoint is not a URL, or a certificate is not PEM. */
   constructor(options: ClientOptions) {
@@ -123,6 +126,7 @@ export class QuorateClient {
     const { token, user, password, ...others } = options;
     const identity = validateIdentity({ token, user, password });
     this.#caller = new Caller({ ...others, ...identity, timeoutMs });
+    this.#updates = { caller: this.#caller, turns: new UpdateTurns(this.#caller.closed) };
     this.leases = new Leases(this.#caller);
     this.cluster = new Cluster(this.#caller);
     this.users = new Users(this.#caller);
@@ -170,7 +174,7 @@ export class QuorateClient {
     change: Change<string>,
     options: UpdateOptions = {},
   ): Promise<UpdateResult<string>> {
-    return updateKey(this.#caller, { key, change, codec: TEXT_CODEC }, options);
+    return updateKey(this.#updates, { key, change, codec: TEXT_CODEC }, options);
   }
 
   /** Like `update`, for a JSON value. Rejects with NOT_JSON if the current value is invalid. */
@@ -179,7 +183,7 @@ export class QuorateClient {
     change: Change<T>,
     options: UpdateOptions = {},
   ): Promise<UpdateResult<T>> {
-    return updateKey(this.#caller, { key, change, codec: jsonCodec<T>() }, options);
+    return updateKey(this.#updates, { key, change, codec: jsonCodec<T>() }, options);
   }
 
   /** Deletes a key, if it exists. */

@@ -23,6 +23,7 @@ import {
   type PutResult,
   stringifyJson,
 } from "./single-keys.ts";
+import type { UpdateTurns } from "./update-turns.ts";
 import type { Entry } from "./values.ts";
 
 /** Returns the new value of a key. `current` is null if the key does not exist. */
@@ -60,17 +61,40 @@ export function jsonCodec<T>(): Codec<T> {
   return { decode: (entry) => parseExactJson(entry) as T, encode: stringifyJson };
 }
 
+export interface UpdateDeps {
+  readonly caller: Caller;
+  readonly turns: UpdateTurns;
+}
+
+interface Update<T> {
+  readonly key: string;
+  readonly change: Change<T>;
+  readonly codec: Codec<T>;
+}
+
 export async function updateKey<T>(
-  caller: Caller,
-  { key, change, codec }: { key: string; change: Change<T>; codec: Codec<T> },
+  { caller, turns }: UpdateDeps,
+  update: Update<T>,
   options: UpdateOptions,
 ): Promise<UpdateResult<T>> {
+  const { key, change } = update;
   if (typeof change !== "function") throw wrongType("change", "a function", change);
   const { signal, ttlMs, lease } = validateOptions(options, OPTIONS.update);
   const timeoutMs = optional(validateTimeout, "timeoutMs", options.timeoutMs) ?? caller.timeoutMs;
   // Refuses an invalid expiry before `change` runs.
   expiryFieldsOf({ ttlMs, lease });
-  let endsAt = now() + timeoutMs;
+  const limits = { signal, ttlMs, lease, timeoutMs, endsAt: now() + timeoutMs };
+  const wait = { until: latestStartOf(limits), signal };
+  return await turns.run(key, wait, () => retryConflicts(caller, update, limits));
+}
+
+async function retryConflicts<T>(
+  caller: Caller,
+  { key, change, codec }: Update<T>,
+  options: UpdateOptions & { readonly timeoutMs: number; readonly endsAt: number },
+): Promise<UpdateResult<T>> {
+  const { signal, ttlMs, lease, timeoutMs } = options;
+  let { endsAt } = options;
   const call = (): CallOptions => {
     return { signal, timeoutMs: Math.max(1, Math.min(timeoutMs, endsAt - now())) };
   };

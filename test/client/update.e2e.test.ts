@@ -33,6 +33,43 @@ test("50 clients update one key ten times each", { timeout: 120_000 }, async () 
   expect(await client.get("sum")).toMatchObject({ value: "500", version: 500 });
 });
 
+test("one client's parallel updates of a key take turns, without conflicts", async () => {
+  const change = vi.fn((list, item) => [...(list ?? []), item]);
+  const items = Array.from({ length: 50 }, (_, item) => item);
+  await Promise.all(items.map((item) => client.updateJson("turns", (list) => change(list, item))));
+  expect(await client.getJson("turns")).toEqual(items);
+  expect(change).toHaveBeenCalledTimes(items.length);
+});
+
+test("the wait for a turn ends with the timeout, the signal or the client", async () => {
+  const own = clientOf({ endpoints: client.endpoints, timeoutMs: 60_000 });
+  const [isRunning, mayEnd] = [Promise.withResolvers(), Promise.withResolvers()];
+  const first = failureOf(own.update("held", () => (isRunning.resolve(), mayEnd.promise)));
+  await isRunning.promise;
+  const change = vi.fn(append);
+  const late = await failureOf(own.update("held", change, { timeoutMs: 50 }));
+  expect(late).toMatchObject({ code: "NO_ANSWER", outcome: "not_applied" });
+  expect(late.message).toContain('"held"');
+  const controller = new AbortController();
+  const aborted = own.update("held", change, { signal: controller.signal });
+  controller.abort(new Error("stop"));
+  await expect(aborted).rejects.toThrow("stop");
+  expect(await own.update("not held", append)).toMatchObject({ value: "x" });
+  const closed = failureOf(own.update("held", change));
+  await own.close();
+  expect(await closed).toMatchObject({ code: "CLOSED", outcome: "not_applied" });
+  mayEnd.resolve("x");
+  await first;
+  expect(change).not.toHaveBeenCalled();
+});
+
+test("an update that fails passes its turn on", async () => {
+  const failed = client.update("passed", () => Promise.reject(new Error("no")));
+  const next = client.update("passed", append);
+  await expect(failed).rejects.toThrow("no");
+  expect(await next).toMatchObject({ value: "x" });
+});
+
 test("a key that is deleted and created again is a conflict", async () => {
   await client.put("again", "old");
   await client.update("again", async (value) => {
