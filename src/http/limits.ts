@@ -2,6 +2,7 @@
  * The limits of the HTTP API. Clients may connect through load balancers, proxies and slow
  * networks, so most timeouts are idle timeouts, and many clients may share an address.
  */
+import { KEEP_ALIVE_TIMEOUT_MS } from "../net/listener/http-message.ts";
 
 export interface ClientServerLimits {
   /** The timeout for a connection's first request to start, and for headers to arrive. */
@@ -24,9 +25,7 @@ export const clientServerLimits: Omit<ClientServerLimits, "connectionsMax"> = {
   headersTimeoutMs: 75_000,
   // Enough for the largest body on a very slow link. Slower requests would hold memory too long.
   requestTimeoutMs: 1_200_000,
-  // A request sent while this node closes the connection is lost, so the load balancer must close
-  // first. nginx and AWS close after a minute, Google after ten, Envoy after an hour.
-  keepAliveTimeoutMs: 3_660_000,
+  keepAliveTimeoutMs: KEEP_ALIVE_TIMEOUT_MS,
   // Longer than the maximum request timeout.
   socketTimeoutMs: 75_000,
   // A client that is still reading needs two seconds at most.

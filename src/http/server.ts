@@ -80,6 +80,7 @@ import { watchRoutes } from "./routes/watch.ts";
 import { clientLimit } from "../net/listener/connection-limits.ts";
 import type { Http2Options } from "../net/listener/http2-server.ts";
 import { CoalescingRequest } from "../net/listener/coalescing-request.ts";
+import { sweepIdleConnections } from "../net/listener/idle-timeouts.ts";
 import { lingerAfterEarlyResponses } from "../net/listener/lingering-close.ts";
 import { Listener } from "../net/listener/listener.ts";
 import { limitPipelines } from "../net/listener/pipelining.ts";
@@ -156,6 +157,7 @@ export function createClientServer(options: ClientServerOptions): ClientServer {
   limitPipelines(app.server, { ...PIPELINE_LIMITS, admit, isRenewal }, requests.scheduler);
   ignoreUpgradeOffers(app.server, HEADER_BYTES_MAX);
   lingerAfterEarlyResponses(app.server);
+  sweepIdleConnections(app.server, limits);
   // Node.js would reject unknown `Expect` headers itself, bypassing limits and without a body.
   app.server.on("checkExpectation", (...exchange) => app.server.emit("request", ...exchange));
   const receiveBody = bodyReceiver(
@@ -233,8 +235,6 @@ function fastifyOptions(limits: ClientServerLimits) {
   return {
     logger: false,
     requestTimeout: limits.requestTimeoutMs,
-    connectionTimeout: limits.socketTimeoutMs,
-    keepAliveTimeout: limits.keepAliveTimeoutMs,
     // Disabled, because each request has its own deadline.
     handlerTimeout: 0,
     // During shutdown, the routes send their own JSON errors.

@@ -21,7 +21,7 @@ const INLINE_MS = 15;
 const SHARE_MS = 5;
 
 /** Renewals are few and small. With a share of their own, they wait behind no other requests. */
-export type Traffic = "HTTP/1" | "HTTP/2" | "renewals";
+export type TrafficKind = "HTTP/1" | "HTTP/2" | "renewals";
 
 /**
  * Each slice has its own deferred call. So promises that a slice resolves continue before the next
@@ -52,7 +52,7 @@ export class Scheduler {
   /** The budgets of this iteration. Each begins with its first use. */
   private slices: TimeBudget | null = null;
   private inline: TimeBudget | null = null;
-  private readonly shares = new Map<Traffic, TimeBudget>();
+  private readonly shares = new Map<TrafficKind, TimeBudget>();
 
   constructor(
     clock: Clock,
@@ -94,7 +94,7 @@ export class Scheduler {
   }
 
   /** Whether this iteration has time left to run small work inline. If not, use `defer`. */
-  hasTime(traffic?: Traffic): boolean {
+  hasTime(traffic?: TrafficKind): boolean {
     if (this.inline === null) {
       this.inline = new TimeBudget(this.loop, INLINE_MS);
       this.loop.defer(this.endInline);
@@ -108,7 +108,7 @@ export class Scheduler {
   }
 
   /** Whether a new request may start now. If not, use `deferStart`. */
-  mayStart(traffic: Traffic): boolean {
+  mayStart(traffic: TrafficKind): boolean {
     return !this.bursts.isActive && this.hasTime(traffic);
   }
 

@@ -10,7 +10,7 @@ import {
   onAbandoned,
   onResponseClosed,
 } from "../../net/listener/client.ts";
-import { TOKEN_CHALLENGE } from "../../net/listener/http-message.ts";
+import { KEEP_ALIVE_HINT, TOKEN_CHALLENGE } from "../../net/listener/http-message.ts";
 import {
   UNRESERVED_BYTES_MAX,
   WINDOW_BYTES,
@@ -213,6 +213,7 @@ export class JsonTransport implements RpcTransport {
     if (this.#response.headersSent) return;
     if (status === 401) this.#response.setHeader("www-authenticate", TOKEN_CHALLENGE);
     const sized = length === undefined ? {} : { "content-length": length };
-    this.#response.writeHead(status, { "content-type": type, ...sized });
+    const hint = this.#response.shouldKeepAlive ? { "keep-alive": KEEP_ALIVE_HINT } : {};
+    this.#response.writeHead(status, { "content-type": type, ...sized, ...hint });
   }
 }

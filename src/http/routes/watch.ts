@@ -97,8 +97,8 @@ async function watch(
   if (scope.isClosed) return RESPONSE_SENT;
   const sink = new SseSink(raw, scope);
   const opened = service.watch({ selection, since: from ?? storeRevision, sink }, call);
-  // Disable the idle timeout, as a watch may be quiet. The watch hub closes stalled connections.
-  raw.socket?.setTimeout(0);
+  // Ignore the idle timeout, as a watch may be quiet. The watch hub closes stalled connections.
+  raw.on("timeout", () => {});
   responder.begin(request, reply, {
     status: 200,
     headers: {

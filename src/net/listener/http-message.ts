@@ -24,3 +24,11 @@ export function weightOf(name: string, header = ""): number {
   const item = list.split(",").find((each) => each.split(";")[0]?.trim() === name);
   return item === undefined ? 0 : Number(/;\s*q=([\d.]+)/.exec(item)?.[1] ?? 1);
 }
+
+/**
+ * A request that is sent while the node closes the connection is lost, so a load balancer must
+ * close first. nginx and AWS close after a minute, Google after ten, and Envoy after an hour.
+ */
+export const KEEP_ALIVE_TIMEOUT_MS = 3_660_000;
+/** The `Keep-Alive` header. Without it, clients in Node.js close an idle connection in seconds. */
+export const KEEP_ALIVE_HINT = `timeout=${KEEP_ALIVE_TIMEOUT_MS / 1_000}`;

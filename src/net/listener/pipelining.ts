@@ -8,7 +8,7 @@
  */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import type { Scheduler, Traffic } from "../../lib/scheduler.ts";
+import type { Scheduler, TrafficKind } from "../../lib/scheduler.ts";
 import { FairShares } from "../../lib/fair-shares.ts";
 import { HiddenField } from "../../lib/hidden-field.ts";
 import { hasBodyWithin, isSafe } from "./http-message.ts";
@@ -129,7 +129,7 @@ class Pipeline {
     return this.#isReading && isSafe(req.method) && this.#inFlight < this.#context.inFlightMax;
   }
 
-  #trafficOf({ req }: ServerResponse): Traffic {
+  #trafficOf({ req }: ServerResponse): TrafficKind {
     return this.#context.isRenewal?.(req) === true ? "renewals" : "HTTP/1";
   }
 

@@ -5,7 +5,7 @@
  */
 import type { IncomingMessage, Server } from "node:http";
 import type { Socket } from "node:net";
-import type { Scheduler, Traffic } from "../../lib/scheduler.ts";
+import type { Scheduler, TrafficKind } from "../../lib/scheduler.ts";
 import { TransientMap } from "../../lib/transient-map.ts";
 
 type ReadScheduler = Pick<Scheduler, "hasTime" | "defer">;
@@ -54,7 +54,7 @@ export function limitReading(
  */
 class ReadGroup {
   round = 0;
-  readonly #traffic: Traffic;
+  readonly #traffic: TrafficKind;
   readonly #open: TransientMap<Socket, Connection>;
   readonly #scheduler: ReadScheduler;
   #paused: Connection[] = [];
@@ -62,7 +62,11 @@ class ReadGroup {
   /** Whether a connection has had its turn since the last resumption. If not, the round is over. */
   #hasAdvanced = true;
 
-  constructor(traffic: Traffic, open: TransientMap<Socket, Connection>, scheduler: ReadScheduler) {
+  constructor(
+    traffic: TrafficKind,
+    open: TransientMap<Socket, Connection>,
+    scheduler: ReadScheduler,
+  ) {
     this.#traffic = traffic;
     this.#open = open;
     this.#scheduler = scheduler;
