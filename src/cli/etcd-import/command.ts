@@ -14,6 +14,7 @@ interface ImportFlags extends CommonOptions {
   readonly fromCert?: string;
   readonly fromKey?: string;
   readonly prefix?: string;
+  readonly withUsers?: boolean;
   readonly follow?: boolean;
   readonly deleteExtra?: boolean;
 }
@@ -28,12 +29,14 @@ Keys keep their revisions, versions and leases, and users their passwords. If et
 must have the role root. A snapshot of etcd is kept in a temporary file meanwhile (see TMPDIR).
 Leases do not expire here while the import runs; afterwards their owners must renew them here.
 The cluster refuses other writes meanwhile, unless it has keys outside --prefix.
+With --prefix, no users or roles are copied. --with-users adds all that this cluster lacks, with all
+their rights, also outside the prefix.
 A failed import can leave a partial copy, even with exit code 3.
 With --follow, changes are copied until Ctrl-C. Both sides are compared at the end. The command can
 be run again: it then copies what has changed, and deletes what etcd has deleted. If etcd has
 compacted those deletes, that needs --delete-extra.
 If a snapshot cannot be imported (no role root, no HTTP/2), only keys and leases are copied, and the
-exit code is 6. With --delete-extra or a --from-* option, the command fails instead.
+exit code is 6. With --delete-extra, --with-users or a --from-* option, the command fails instead.
 
 Examples:
   quorate import etcd --from http://old:2379 --prefix /registry/ --follow
@@ -60,6 +63,7 @@ export function addEtcdImport(group: Command): void {
     .option("--from-cert <file>", "client certificate for etcd (default: --cert)")
     .option("--from-key <file>", "the private key of --from-cert")
     .option("--prefix <text>", "only keys with this prefix", onlyOnce(readPrefix))
+    .option("--with-users", "with --prefix, also copy all users and roles")
     .option("--follow", "keep copying changes until Ctrl-C")
     .option("--delete-extra", "delete keys of this cluster that etcd does not have");
   withCommonOptions(command)
@@ -76,7 +80,8 @@ async function run(session: Session, flags: ImportFlags): Promise<number> {
   const { importEtcd } = await import("./importer.ts");
   const scheme = flags.fromCacert || flags.fromCert ? "https" : "http";
   const defaults = { scheme, sendsSecret: Boolean(flags.fromUser), port: ETCD_PORT };
-  const exact = [flags.fromUser, flags.fromCacert, flags.fromCert, flags.deleteExtra];
+  const { fromUser, fromCacert, fromCert, deleteExtra, withUsers } = flags;
+  const exact = [fromUser, fromCacert, fromCert, deleteExtra, withUsers];
   return await importEtcd(session, {
     endpoints: flags.from.map((url) => parseEndpoint(completeEndpoint(url, defaults))),
     tls: sourceTls(flags, session.access),
@@ -86,6 +91,7 @@ async function run(session: Session, flags: ImportFlags): Promise<number> {
     timeoutMs: flags.timeout,
     prefix: flags.prefix ?? "",
     follows: flags.follow === true,
+    copiesUsers: flags.prefix === undefined || flags.withUsers === true,
     deletesExtra: flags.deleteExtra === true,
     allowsPlainCopy: exact.every((flag) => flag === undefined),
   });

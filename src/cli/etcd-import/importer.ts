@@ -25,16 +25,18 @@ import { AccessError } from "./access-error.ts";
 import { Batches, VALUE_BYTES_MAX } from "./batches.ts";
 import { type Comparison, compare } from "./compare.ts";
 import { ImportedLeases, RENEW_MS } from "./leases.ts";
+import { refuseForeignKeys, refuseForeignLeases } from "./foreign-data.ts";
 import { canCopyViaGateway, copyViaGateway } from "./gateway-copy.ts";
 import { type ImportPlan, planImport } from "./plan.ts";
 import { CompactedError, ImportSource, type ImportSourceOptions } from "./source.ts";
 import { ImportTarget } from "./target.ts";
-import { copyUsers } from "./users.ts";
+import { ImportedUsers } from "./users.ts";
 import { WriteLock } from "./write-lock.ts";
 
 export interface EtcdImportOptions extends Omit<ImportSourceOptions, "warn"> {
   readonly prefix: string;
   readonly follows: boolean;
+  readonly copiesUsers: boolean;
   /** Whether keys that did not come from etcd may be deleted. */
   readonly deletesExtra: boolean;
   /** Whether to fall back to a plain copy, without revisions, if no snapshot can be imported. */
@@ -45,6 +47,7 @@ export interface EtcdImportOptions extends Omit<ImportSourceOptions, "warn"> {
 const RETRY_TIMEOUT_MS = 60_000;
 /** The attempt limit for stale snapshots, and for comparisons interrupted by a compaction. */
 const ATTEMPTS_MAX = 5;
+const USERS_NOT_COPIED = "etcd's users and roles are not copied: add --with-users to copy them all";
 const NEVER_ABORTED = new AbortController().signal;
 
 /** Resolves to the exit code. Rejects with CommandError, QuorateError or Interrupted. */
@@ -75,6 +78,7 @@ class EtcdImporter {
   readonly #source: ImportSource;
   readonly #target: ImportTarget;
   readonly #leases: ImportedLeases;
+  readonly #users: ImportedUsers;
   readonly #lock: WriteLock;
   readonly #batches: Batches;
   readonly #progress = new Progress(new Output(process.stderr));
@@ -86,12 +90,12 @@ class EtcdImporter {
   #copiedKeys = new Set<Key>();
   /** The users that were copied. */
   #auth: AuthData | null = null;
-  /** The target's user that runs the import. Null if there is none, or it is the --from-user. */
-  #importingUser: string | null = null;
   #timer: NodeJS.Timeout | undefined;
   #renewing: Promise<unknown> | null = null;
   #isUpdating = false;
   #isPartial = false;
+  #hasWritten = false;
+  #hasSeenForeignKeys = false;
 
   constructor({ access, output, warn }: Session, options: EtcdImportOptions) {
     this.#output = output;
@@ -105,13 +109,18 @@ class EtcdImporter {
     this.#source = new ImportSource({ ...options, warn: this.#warn });
     this.#target = new ImportTarget(access);
     this.#leases = new ImportedLeases(this.#source, this.#target);
+    this.#users = new ImportedUsers(this.#target, {
+      replaces: options.prefix === "",
+      warn: this.#warn,
+      onLeftOut: (text) => this.#reportLeftOut(text),
+    });
     this.#lock = new WriteLock(this.#target, this.#warn);
     this.#batches = new Batches(this.#target, this.#leases);
   }
 
-  /** Whether the target may have been modified. Users are the first thing that is copied. */
+  /** Whether the target may have been modified. */
   get hasWritten(): boolean {
-    return this.#auth !== null;
+    return this.#hasWritten;
   }
 
   /** Whether some data of etcd has been left out. */
@@ -154,7 +163,7 @@ class EtcdImporter {
     await this.#raiseRevisionTo(
       isFullImport ? this.#revision : (await this.#source.revision()) + 1,
     );
-    await this.#updateUsers();
+    if (this.#options.copiesUsers) await this.#updateUsers();
     await this.#leases.update({ imported: this.#revision, takesAll: isFullImport });
     await this.#stopRenewing();
     await this.#leases.release();
@@ -223,7 +232,7 @@ class EtcdImporter {
     const { account } = this.#options;
     try {
       await this.#target.check();
-      this.#importingUser = (await this.#target.users.status()).user ?? null;
+      this.#users.importingUser = (await this.#target.users.status()).user ?? null;
     } catch (error) {
       const needsUser = error instanceof QuorateError && error.code === "AUTH_REQUIRED";
       if (!needsUser || account === null) throw error;
@@ -234,19 +243,24 @@ class EtcdImporter {
 
   /** Makes the target match a new snapshot of etcd. Returns the number of keys in the snapshot. */
   #copy(signal: AbortSignal): Promise<number> {
-    const { prefix } = this.#options;
+    const { prefix, copiesUsers } = this.#options;
     return this.#withSnapshot(signal, async (database) => {
       const { keys, leases } = database;
       await this.#batches.endRevision();
       await this.#batches.flush();
       let plan = await this.#plan(database);
       if (!this.hasWritten) {
-        // The lock comes after the plan, so that a refused import never blocks other writers.
+        const sides = { source: this.#source, target: this.#target };
+        await refuseForeignLeases(sides, prefix, keys.leased.keys());
+        if (copiesUsers) await this.#users.refuseConflicts(database.auth);
+        else if (database.auth.users.length > 0) this.#warn(USERS_NOT_COPIED);
+        // The lock comes after the checks, so that a refused import never blocks other writers.
         await this.#lock.acquire(prefix);
         if ((await this.#target.revision()) !== plan.revision) plan = await this.#plan(database);
       }
       for (const warning of database.warnings) this.#reportLeftOut(warning);
-      await this.#copyUsers(database.auth);
+      this.#hasWritten = true;
+      if (copiesUsers) await this.#copyUsers(database.auth);
       for (const id of prefix === "" ? leases.keys() : keys.leased.keys()) {
         if (leases.has(id)) await this.#leases.hold(id, leases);
       }
@@ -262,8 +276,7 @@ class EtcdImporter {
       }
       await this.#batches.endRevision();
       await this.#raiseRevisionTo(keys.revision);
-      // History that etcd compacted was not copied, so compact the target at the same revision.
-      if (keys.compactRevision > plan.revision) await this.#target.compact(keys.compactRevision);
+      if (keys.compactRevision > plan.revision) await this.#compactAsEtcd(keys.compactRevision);
       this.#revision = keys.revision;
       this.#copiedKeys = new Set(keys.live());
       this.#progress.end();
@@ -273,11 +286,26 @@ class EtcdImporter {
 
   async #plan(database: EtcdDatabase): Promise<ImportPlan> {
     const { prefix, deletesExtra } = this.#options;
-    const mayDelete = (key: Key) => deletesExtra || this.#copiedKeys.has(key);
-    const plan = await planImport(database, this.#target, { prefix, mayDelete });
+    const options = { prefix, deletesExtra, copiedKeys: this.#copiedKeys };
+    const plan = await planImport(database, this.#target, options);
     // If another client writes a key during the import, the final comparison reports that key.
-    if (!this.hasWritten) refuseForeign(plan.foreign);
+    if (!this.hasWritten && !deletesExtra) refuseForeignKeys(plan.foreign);
+    this.#hasSeenForeignKeys ||= plan.foreign.length > 0;
     return plan;
+  }
+
+  /**
+   * History that etcd has compacted was not copied, and a compaction tells that to etcd's clients.
+   * It would also discard the history of all other keys.
+   */
+  async #compactAsEtcd(revision: number): Promise<void> {
+    const isShared =
+      this.#hasSeenForeignKeys || (await this.#target.hasDataOutside(this.#options.prefix));
+    if (!isShared) return this.#target.compact(revision);
+    this.#warn(
+      `etcd's history before revision ${revision} is missing, and this cluster keeps its own: ` +
+        "clients that resume a watch from before it must list their keys again",
+    );
   }
 
   async #withSnapshot<Result>(
@@ -306,13 +334,7 @@ class EtcdImporter {
 
   async #copyUsers(auth: AuthData): Promise<void> {
     const { prefix, account } = this.#options;
-    const options = {
-      replaces: prefix === "",
-      importingUser: this.#importingUser,
-      warn: this.#warn,
-      onLeftOut: (text: string) => this.#reportLeftOut(text),
-    };
-    const changed = await copyUsers(auth, this.#target, options);
+    const changed = await this.#users.copy(auth);
     if (changed > 0) this.#warn(`users and roles copied: ${changed}`);
     this.#auth = auth;
     // Enables authentication early to protect the keys. Without a password, `finish` enables it.
@@ -432,16 +454,6 @@ function changeOf({ type, kv }: Event): KeyRecord {
     modRevision: Number(kv.modRevision),
     lease: uint64Of(BigInt.asUintN(64, kv.lease)),
   };
-}
-
-function refuseForeign(keys: readonly Key[]): void {
-  if (keys.length === 0) return;
-  throw new CommandError(
-    `this cluster has ${pluralize(keys.length, "key")} that etcd does not have, such as ` +
-      `${keys.slice(0, 3).map(quoteName).join(", ")}, so nothing was imported: choose a --prefix ` +
-      "without them, or let --delete-extra delete them",
-    EXIT.failed,
-  );
 }
 
 function rethrowTempFileError(error: unknown): never {

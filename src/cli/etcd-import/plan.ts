@@ -9,7 +9,7 @@ import type { ImportTarget } from "./target.ts";
 export interface ImportPlan {
   /** The revision of the cluster before the changes. */
   readonly revision: number;
-  /** Keys of the target that etcd does not have, and that the import must not delete. */
+  /** Keys of the target that etcd does not have, and that may not have come from it. */
   readonly foreign: readonly Key[];
   /** The changes in the order to apply them. */
   changes(): Iterable<KeyRecord>;
@@ -17,8 +17,10 @@ export interface ImportPlan {
 
 export interface PlanOptions {
   readonly prefix: string;
-  /** Whether a key may be deleted although its version is not in etcd's history. */
-  readonly mayDelete: (key: Key) => boolean;
+  /** The keys that came from etcd, even if its history no longer has their versions. */
+  readonly copiedKeys: ReadonlySet<Key>;
+  /** Whether the changes delete the foreign keys. */
+  readonly deletesExtra: boolean;
 }
 
 /**
@@ -28,7 +30,7 @@ export interface PlanOptions {
 export async function planImport(
   database: EtcdDatabase,
   target: ImportTarget,
-  { prefix, mayDelete }: PlanOptions,
+  { prefix, copiedKeys, deletesExtra }: PlanOptions,
 ): Promise<ImportPlan> {
   const { keys } = database;
   const revision = await target.revision();
@@ -38,7 +40,7 @@ export async function planImport(
   const missing = [...present.keys()].filter((key) => keys.lastOf(key)?.isLive !== true);
   // A target key that etcd no longer has counts as imported only if it matches etcd's history.
   // Compaction removes deleted keys from that history, so they count as foreign.
-  const foreign = new Set(missing.filter((key) => !mayDelete(key)));
+  const foreign = new Set(missing.filter((key) => !copiedKeys.has(key)));
   for (const record of foreign.size > 0 ? keys.records() : []) {
     if (record.value !== null && foreign.has(record.key) && isPresent(record)) {
       foreign.delete(record.key);
@@ -46,7 +48,7 @@ export async function planImport(
   }
   // The replay of etcd's history deletes the keys that etcd has deleted after `revision`.
   const extra = missing.filter(
-    (key) => !foreign.has(key) && (keys.lastOf(key)?.revision ?? 0) <= revision,
+    (key) => (deletesExtra || !foreign.has(key)) && (keys.lastOf(key)?.revision ?? 0) <= revision,
   );
   function* changes(): Generator<KeyRecord, void> {
     const withLease = (record: KeyRecord) => ({ ...record, lease: database.leaseOf(record) });

@@ -5,11 +5,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Call, Caller, type CallerOptions } from "../../client/caller.ts";
 import type { Identity } from "../../client/endpoint.ts";
 import { isTransient, QuorateError } from "../../client/error.ts";
+import { Leases } from "../../client/leases.ts";
 import { listAll, listPage } from "../../client/lists.ts";
+import { type Sizes, usageOf } from "../../client/usage.ts";
 import { Users } from "../../client/users.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
 import type { KeyValue } from "../../core/kv/mvcc/version.ts";
-import { createGatewayClient } from "../etcd-gateway.ts";
+import { createGatewayClient, type EtcdGateway } from "../etcd-gateway.ts";
 import { AccessError } from "./access-error.ts";
 
 /** A large batch on a busy cluster takes longer than a usual write. */
@@ -21,6 +23,7 @@ export class ImportTarget {
   retryTimeoutMs = 0;
   #access: CallerOptions;
   #caller: Caller;
+  #gateway: EtcdGateway | null = null;
   readonly #retired: Caller[] = [];
   readonly #closing = new AbortController();
 
@@ -33,10 +36,15 @@ export class ImportTarget {
     return new Users(this.#caller);
   }
 
+  get leases(): Leases {
+    return new Leases(this.#caller);
+  }
+
   signInAs(identity: Identity): void {
     this.#retired.push(this.#caller);
     this.#access = { ...this.#access, token: undefined, ...identity };
     this.#caller = new Caller(this.#access);
+    this.#gateway = null;
   }
 
   /** Aborts all requests. */
@@ -71,11 +79,24 @@ export class ImportTarget {
   /** Counts the keys from `key` up to, but not including, `end`. */
   async count(key: Key, end: Key): Promise<number> {
     const range = { key: btoa(key), range_end: btoa(end), count_only: true };
-    const gateway = createGatewayClient({ ...this.#access, timeoutMs: this.#timeoutMs });
-    const { count } = await gateway.call<{ count?: string }>("kv/range", range, {
-      signal: this.#closing.signal,
-    });
+    const { count } = await this.#readGateway<{ count?: string }>("kv/range", range);
     return Number(count ?? 0);
+  }
+
+  /** Returns the keys of a lease as byte strings. The ID is signed, as in etcd. */
+  async keysOfLease(id: bigint): Promise<string[]> {
+    const request = { ID: String(id), keys: true };
+    const { keys = [] } = await this.#readGateway<{ keys?: string[] }>("lease/timetolive", request);
+    return keys.map((key) => atob(key));
+  }
+
+  /** Whether the cluster has keys outside the prefix, or the history of deleted ones. */
+  async hasDataOutside(prefix: string): Promise<boolean> {
+    if (prefix === "") return false;
+    const options = { limit: 1, timeoutMs: this.#timeoutMs };
+    // A change between the two reads counts as data outside, which is the safe result.
+    const inside = await usageOf(this.#caller, { ...options, prefix });
+    return storedBytes(await usageOf(this.#caller, options)) !== storedBytes(inside);
   }
 
   /** Sends `json` as the body of POST /v1/admin/import. */
@@ -106,6 +127,11 @@ export class ImportTarget {
     return Math.max(this.#access.timeoutMs, isFirst ? 0 : WRITE_TIMEOUT_MIN_MS);
   }
 
+  #readGateway<Body>(path: string, request: Readonly<Record<string, unknown>>): Promise<Body> {
+    this.#gateway ??= createGatewayClient({ ...this.#access, timeoutMs: this.#timeoutMs });
+    return this.#gateway.call<Body>(path, request, { signal: this.#closing.signal });
+  }
+
   /** Sends a write, and retries transient errors with the same idempotency key. */
   async #write<Body>(path: string, json: object): Promise<Body> {
     const headers = { "idempotency-key": randomUUID() };
@@ -121,4 +147,8 @@ export class ImportTarget {
       }
     }
   }
+}
+
+function storedBytes({ bytes, historyBytes }: Sizes): number {
+  return bytes + historyBytes;
 }
