@@ -87,11 +87,11 @@ test("an error shows its times in the local zone", async () => {
   expect(stderr).toMatch(/2020-01-01T12:00:00\+09:00 is before the history.* to \S+\+09:00/);
 });
 
-test("quota set reports a dropped limit and a full prefix, and refusals are logged", async () => {
+test("quota set reports a full prefix, and refusals are logged", async () => {
   await client.put("q/1", "v");
   expect((await table("quota", "set", "q/", "--keys", "5")).stderr).toBe("");
   const { stderr } = await table("quota", "set", "q/", "--bytes", "10");
-  expect(stderr).toMatch(/replaces the limit --keys 5.*\n.*q\/ already has 1 key and 132 bytes/);
+  expect(stderr).toMatch(/q\/ already has 1 key and 132 bytes/);
   await expect(client.put("q/2", "v")).rejects.toMatchObject({ code: "NO_SPACE" });
   const [member] = cli.cluster.members;
   const isLogged = () =>

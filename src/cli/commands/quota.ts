@@ -17,6 +17,7 @@ import {
 } from "../session.ts";
 import { pluralize, formatSize } from "../units.ts";
 
+/** A limit is Infinity if it is to be removed. */
 interface SetFlags extends CommonOptions, AllKeysFlag {
   readonly bytes?: number;
   readonly keys?: number;
@@ -26,13 +27,13 @@ interface SetFlags extends CommonOptions, AllKeysFlag {
 export function addQuotaCommands(program: Command): void {
   const group = program.command("quota").description("Limit the keys and bytes under a prefix.");
   addSubcommand(group, "set", [
-    "Refuse writes that would grow a prefix beyond a limit.",
+    "Refuse writes that would grow a prefix beyond a limit. An omitted limit is kept.",
     "set /registry/ --each-child --bytes 500MiB",
   ])
     .addArgument(prefixArgument())
     .addOption(allKeysOption())
-    .option("--bytes <size>", "the limit on live bytes, as quorate du counts them", readSize)
-    .option("--keys <n>", "the limit on the number of keys", integerParser(0))
+    .option("--bytes <size>", "the limit on live bytes as in quorate du, or none", orNone(readSize))
+    .option("--keys <n>", "the limit on the number of keys, or none", orNone(integerParser(0)))
     .option("--each-child", "limit each child of the prefix instead of their total")
     .hook("preAction", (command) => requireLimit(command.opts()))
     .action(prefixAction(set));
@@ -78,6 +79,23 @@ function readSize(text: string): number {
   throw new InvalidArgumentError("Use a size such as 4096, 500MB or 2GiB.");
 }
 
+function orNone(parse: (text: string) => number): (text: string) => number {
+  return (text) => {
+    if (text === "none") return Number.POSITIVE_INFINITY;
+    try {
+      return parse(text);
+    } catch (error) {
+      if (!(error instanceof InvalidArgumentError)) throw error;
+      throw new InvalidArgumentError(`${error.message} To remove the limit, use none.`);
+    }
+  };
+}
+
+/** Returns the limit that applies after the command, or undefined if there is none. */
+function newLimit(given: number | undefined, old: number | null | undefined): number | undefined {
+  return given === Number.POSITIVE_INFINITY ? undefined : (given ?? old ?? undefined);
+}
+
 function requireLimit({ bytes, keys }: SetFlags): void {
   if (bytes !== undefined || keys !== undefined) return;
   throw new InvalidArgumentError("a quota needs --bytes, --keys, or both");
@@ -88,27 +106,27 @@ async function set(
   prefix: string,
   flags: SetFlags,
 ): Promise<void> {
-  const { bytes, keys, eachChild = false } = flags;
+  const { eachChild = false } = flags;
   const isThis = (quota: Quota) =>
     quota.prefix === prefix && quota.keyEncoding === undefined && quota.eachChild === eachChild;
   const old = (await client.quotas.list()).find(isThis);
-  await client.quotas.set(prefix, { maxBytes: bytes, maxKeys: keys, eachChild });
+  const bytes = newLimit(flags.bytes, old?.maxBytes);
+  const keys = newLimit(flags.keys, old?.maxKeys);
   const limits = [
     ...(bytes === undefined ? [] : [pluralize(bytes, "byte")]),
     ...(keys === undefined ? [] : [pluralize(keys, "key")]),
   ];
+  if (limits.length === 0) await client.quotas.delete(prefix, { eachChild });
+  else await client.quotas.set(prefix, { maxBytes: bytes, maxKeys: keys, eachChild });
   const scope = `${eachChild ? "each child of " : ""}${nameOf(prefix)}`;
-  output.print(`limited ${scope} to ${limits.join(" and ")}`, {
+  const text =
+    limits.length === 0 ? `${scope} has no limit` : `limited ${scope} to ${limits.join(" and ")}`;
+  output.print(text, {
     prefix,
     each_child: eachChild,
     max_bytes: bytes ?? null,
     max_keys: keys ?? null,
   });
-  const dropped = [
-    bytes === undefined && old?.maxBytes !== null && old && `--bytes ${old.maxBytes}`,
-    keys === undefined && old?.maxKeys !== null && old && `--keys ${old.maxKeys}`,
-  ].find(Boolean);
-  if (dropped) warn(`this replaces the limit ${dropped}: to have both, set them in one command`);
   // The quota is set, so a failure to measure it must not be reported as that of the command.
   const now = (await client.quotas.list().catch(() => [])).find(isThis);
   if (now === undefined || now.used < 1) return;
