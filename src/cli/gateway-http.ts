@@ -4,6 +4,7 @@
  */
 import type { Socket } from "node:net";
 import type { buildConnector } from "undici";
+import { racingConnector } from "../client/address-race.ts";
 import type { Endpoint } from "../client/endpoint.ts";
 import { HttpClient, type HttpRequest, type UncheckedResponse } from "../client/http-client.ts";
 import { secureContextOf, type TlsOptions } from "../client/tls-options.ts";
@@ -51,17 +52,16 @@ export class GatewayHttp {
 
   #connectorFor(tls: TlsOptions): buildConnector.connector {
     const secureContext = secureContextOf(tls);
-    const connect = createConnector({
+    const connect = racingConnector(createConnector, {
       timeout: CONNECT_TIMEOUT_MS,
       allowH2: false,
       ...(secureContext !== null && { secureContext }),
     });
     return (options, done) => {
-      // The types of undici omit that a connector returns its socket.
       const socket = connect(options, (...result) => {
         this.#opening.delete(socket);
         done(...result);
-      }) as unknown as Socket;
+      });
       this.#opening.add(socket);
     };
   }

@@ -2,9 +2,9 @@
  * Opens the connections of the client. An error of the connector is the only proof that a request
  * was not sent: the same error codes also occur later, when a node may have applied the request.
  */
-import type { Socket } from "node:net";
 import type { SecureContext } from "node:tls";
 import type { buildConnector } from "undici";
+import { racingConnector } from "./address-race.ts";
 import { createConnector } from "./undici.ts";
 
 export type Connector = buildConnector.connector;
@@ -28,19 +28,18 @@ export function withMarkedErrors(connect: Connector): Connector {
 
 /** Has its own timer, because that of undici can fire half a second early. */
 export function connectorWithTimeout(ms: number, secureContext: SecureContext | null): Connector {
-  const connect = createConnector({
+  const connect = racingConnector(createConnector, {
     timeout: 0,
     allowH2: false,
     ...(secureContext !== null && { secureContext }),
   });
   return (options, done) => {
     let isOpening = true;
-    // The types of undici omit that a connector returns its socket.
     const socket = connect(options, (...result) => {
       isOpening = false;
       clearTimeout(timer);
       done(...result);
-    }) as unknown as Socket;
+    });
     const giveUp = (): void => {
       if (isOpening) socket.destroy(connectTimeoutError(ms));
     };

@@ -49,6 +49,11 @@ interface Connection {
 /** A range with this byte as both start and end selects all keys. */
 const ZERO = Uint8Array.of(0);
 const RETRY_DELAY_MS = 250;
+/**
+ * How long Node.js tries one address of a name. Its default is too short for a distant host. An
+ * HTTP/2 session needs its socket at once, so it cannot race the addresses.
+ */
+const ADDRESS_TIMEOUT_MS = 2_000;
 /** etcd closes connections that ping more often than every 5 seconds. */
 const PINGS = { pingIntervalMs: 10_000, pingTimeoutMs: 10_000 };
 /** The gRPC codes that are not retryable. */
@@ -76,9 +81,14 @@ export class ImportSource {
     this.#options = options;
     this.retryTimeoutMs = options.timeoutMs;
     const secureContext = secureContextOf(options.tls);
-    const tls = secureContext === null ? {} : { secureContext };
+    const socket = {
+      autoSelectFamilyAttemptTimeout: Math.ceil(
+        Math.min(ADDRESS_TIMEOUT_MS, options.timeoutMs / 2),
+      ),
+      ...(secureContext !== null && { secureContext }),
+    };
     this.#connections = options.endpoints.map((endpoint) => {
-      const sessions = new Http2SessionManager(endpoint.origin, PINGS, tls);
+      const sessions = new Http2SessionManager(endpoint.origin, PINGS, socket);
       const transport = createGrpcTransport({ baseUrl: endpoint.url, sessionManager: sessions });
       return { endpoint, sessions, transport };
     });
