@@ -92,7 +92,7 @@ const allowed = {
     "etcd",
     "server/process",
   ],
-  "backup/targets": ["lib"],
+  "backup/targets": ["lib", "client"],
   "backup/layout": [...core, "backup/targets"],
   // A node writes without a secret key, and a restore reads without a node. Neither needs the other.
   "backup/writing": [...core, "net/request", "service", "backup/targets", "backup/layout"],

@@ -5,6 +5,7 @@ import http from "node:http";
 import https from "node:https";
 import type { LookupFunction, Socket } from "node:net";
 import { getProfileName, parseKnownFiles } from "@smithy/core/config";
+import { PATIENT, raceAddresses } from "../../client/address-race.ts";
 import { InputError } from "../../lib/input-error.ts";
 import { decodePem } from "../../lib/pem.nodejs.ts";
 import { checkSize, readAll } from "../../lib/read-input.nodejs.ts";
@@ -52,12 +53,18 @@ export async function s3ConnectionOf(
   // A node calls this for each operation, so the read must not block Raft's thread.
   const ca =
     bundle && decodePem(await readAll(createReadStream(bundle), bundle), bundle, "certificate");
-  const options = { proxyEnv: proxyVariables(env), lookup, ...(ca && { ca }) };
+  const proxyEnv = proxyVariables(env);
+  const options = { proxyEnv, lookup, ...(ca && { ca }) };
+  const prepare = <Agent extends http.Agent>(agent: Agent, proxy: string | undefined): Agent => {
+    withTimeout(agent, idleTimeoutMs);
+    // With a proxy, the agent itself chooses the host to connect to.
+    return proxy ? agent : withAddressRace(agent);
+  };
   return {
     requestHandler: {
       socketTimeout: idleTimeoutMs,
-      httpAgent: withTimeout(new http.Agent(options), idleTimeoutMs),
-      httpsAgent: withTimeout(new https.Agent(options), idleTimeoutMs),
+      httpAgent: prepare(new http.Agent(options), proxyEnv["http_proxy"]),
+      httpsAgent: prepare(new https.Agent(options), proxyEnv["https_proxy"]),
     },
     profileEndpoint:
       endpoint && !ignoresConfiguredEndpoints ? endpointOf(endpoint, "the AWS profile") : null,
@@ -101,6 +108,26 @@ function withTimeout<Agent extends http.Agent>(agent: Agent, idleTimeoutMs: numb
       const error = new Error(`the server did not respond for ${idleTimeoutMs / 1_000} s`);
       socket.destroy(Object.assign(error, { code: "ETIMEDOUT" }));
     });
+  };
+  return agent;
+}
+
+function withAddressRace<Agent extends http.Agent>(agent: Agent): Agent {
+  const connect = agent.createConnection.bind(agent);
+  agent.createConnection = (options, done) => {
+    raceAddresses(
+      (address, settle) => {
+        // TLS takes the server's name from `servername`, which the agent has set.
+        const socket = connect({ ...options, ...PATIENT, host: address ?? options.host }) as Socket;
+        const fail = (error: Error): void => settle(error, null);
+        return socket.once("error", fail).once("connect", () => {
+          socket.off("error", fail);
+          settle(null, socket);
+        });
+      },
+      (error, socket) => done?.(error, socket as Socket),
+    );
+    return undefined;
   };
   return agent;
 }

@@ -5,6 +5,7 @@ import { X509Certificate } from "node:crypto";
 import type { LookupFunction } from "node:net";
 import { type PeerCertificate, TLSSocket } from "node:tls";
 import { buildConnector } from "undici";
+import { racingConnector } from "../../client/address-race.ts";
 import { isPlaintextResponse, tlsProblem } from "../../client/tls-problem.ts";
 import { SELF_SIGNED_ERROR_CODE } from "../../lib/openssl-quirks.nodejs.ts";
 import { isValidForAnyHost } from "../../lib/tls.nodejs.ts";
@@ -43,7 +44,7 @@ export function createConnector(options: ConnectorOptions): buildConnector.conne
   } = options;
   return (requested, callback) => {
     const target = allowPlain ? requested : withTls(requested);
-    const connect = buildConnector({
+    const connect = racingConnector(buildConnector, {
       timeout: timeoutMs,
       lookup: options.lookup,
       allowH2: false,

@@ -1,6 +1,7 @@
 /** Sets up TLS for the client port, the peer port and outgoing connections. */
 import type { LookupFunction } from "node:net";
 import { Agent, buildConnector, type Dispatcher } from "undici";
+import { racingConnector } from "../../client/address-race.ts";
 import type { TlsOptions } from "../../net/listener/tls.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import type { Config } from "../config/config.ts";
@@ -48,7 +49,7 @@ export async function openSecurity(
   const own = clients ?? peers;
   const dispatcher =
     own === null
-      ? new Agent({ connect: { lookup } })
+      ? new Agent({ connect: racingConnector(buildConnector, { lookup }) })
       : new Agent({
           connect: createConnector({
             credentials: own,
@@ -153,7 +154,9 @@ function connectorsWith(
   { log, lookup }: { readonly log: Log; readonly lookup: LookupFunction },
 ) {
   return (name: NodeId, timeoutMs: number): buildConnector.connector => {
-    if (credentials === null) return buildConnector({ timeout: timeoutMs, allowH2: false, lookup });
+    if (credentials === null) {
+      return racingConnector(buildConnector, { timeout: timeoutMs, allowH2: false, lookup });
+    }
     const onProblem = throttled((text: string) => {
       log.error(`cannot reach ${name} at ${text}`);
     });
