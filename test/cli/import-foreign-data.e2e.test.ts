@@ -55,7 +55,7 @@ test("an import of a prefix touches only its keys and their leases", async () =>
   });
 });
 
-test.for([
+test.for<[title: string, ours: string[], flags: string[]]>([
   ["deleted keys outside the prefix", ["put payroll/a 1", "del payroll/a"], PREFIX],
   ["keys that --delete-extra deletes", ["put payroll/a 1"], ["--delete-extra"]],
 ])("an import keeps the history of %s", async ([, ours, flags]) => {
@@ -87,7 +87,7 @@ test("--with-users reports a user that this cluster has with other roles", async
   });
 });
 
-test.for([
+test.for<[title: string, ours: string[], flags: string[]]>([
   ["other permissions", ["role set app --read payroll/"], WITH_USERS],
   ["operator rights", ["role set app --read-write shop/ --operator"], WITH_USERS],
   ["operator rights", ["role set app --read-write shop/ --operator"], []],
@@ -126,6 +126,18 @@ test("an import does not take over another team's lease with the same ID", async
     ours: ["lease grant 1h", "put payroll/a 1 --lease 1"],
   });
   expect(await copy(...PREFIX)).toMatchObject(refusal(/lease 1 .*"payroll\/a"/));
+});
+
+test("--follow stops at a new lease that has the ID of another team's", async () => {
+  const { source, target, client, command } = await twoClusters({
+    ours: ["lease grant 1h", "put payroll/a 1 --lease 1"],
+  });
+  const running = target.start([...command, ...PREFIX, "--follow"]);
+  await running.printed('"copied"');
+  await runAll(source, "lease grant 1m", "put shop/leased 1 --lease 1");
+  const stderr = expect.stringContaining("lease 1 of etcd");
+  expect(await running.ended).toMatchObject({ code: 3, stderr });
+  expect(await (await client.leases.find(1)).get()).toMatchObject({ keys: ["payroll/a"] });
 });
 
 test("two prefixes that share a lease can be imported one after the other", async () => {

@@ -11,6 +11,11 @@ import { pluralize } from "../units.ts";
 import type { ImportSource } from "./source.ts";
 import type { ImportTarget } from "./target.ts";
 
+interface Sides {
+  readonly source: ImportSource;
+  readonly target: ImportTarget;
+}
+
 export function refuseForeignKeys(keys: readonly Key[]): void {
   if (keys.length === 0) return;
   throw new CommandError(
@@ -21,32 +26,42 @@ export function refuseForeignKeys(keys: readonly Key[]): void {
   );
 }
 
-/**
- * An import sets the deadlines of its leases, so their IDs must not belong to other keys of the
- * target. A lease that has one of those keys in etcd too was copied with another prefix.
- */
+/** Like `refuseForeignLease`, but reads only the leases that the target has. */
 export async function refuseForeignLeases(
-  { source, target }: { readonly source: ImportSource; readonly target: ImportTarget },
+  sides: Sides,
   prefix: string,
   ids: Iterable<LeaseId>,
 ): Promise<void> {
-  const wanted = new Set([...ids].map(String));
-  if (wanted.size === 0 || !(await target.hasDataOutside(prefix))) return;
-  const start = textToByteString(prefix);
-  for await (const { id } of target.leases.list()) {
-    if (!wanted.has(String(id))) continue;
-    const signedId = BigInt.asIntN(64, BigInt(id));
-    const outside = (await target.keysOfLease(signedId)).filter((key) => !key.startsWith(start));
-    if (outside[0] === undefined) continue;
-    const { keys } = await source.call((transport, options) => {
-      return createClient(Lease, transport).leaseTimeToLive({ ID: signedId, keys: true }, options);
-    });
-    const theirs = new Set(keys.map((key) => byteString(key)));
-    if (outside.some((key) => theirs.has(key))) continue;
-    throw new CommandError(
-      `lease ${id} of etcd has the ID of the lease of ${quoteName(outside[0])} in this cluster, ` +
-        "so nothing was imported: move the keys of one side to a new lease",
-      EXIT.failed,
-    );
+  const wanted = new Map([...ids].map((id) => [String(id), id]));
+  if (wanted.size === 0 || !(await sides.target.hasDataOutside(prefix))) return;
+  for await (const lease of sides.target.leases.list()) {
+    const id = wanted.get(String(lease.id));
+    if (id !== undefined) await refuseForeignLease(sides, prefix, id);
   }
+}
+
+/**
+ * An import sets the deadline of a lease, so its ID must not belong to other keys of the target. A
+ * lease that has one of those keys in etcd too was copied with another prefix.
+ */
+export async function refuseForeignLease(
+  { source, target }: Sides,
+  prefix: string,
+  id: LeaseId,
+): Promise<void> {
+  if (prefix === "" || id === 0) return;
+  const start = textToByteString(prefix);
+  const signedId = BigInt.asIntN(64, BigInt(id));
+  const outside = (await target.keysOfLease(signedId)).filter((key) => !key.startsWith(start));
+  if (outside[0] === undefined) return;
+  const { keys } = await source.call((transport, options) => {
+    return createClient(Lease, transport).leaseTimeToLive({ ID: signedId, keys: true }, options);
+  });
+  const theirs = new Set(keys.map((key) => byteString(key)));
+  if (outside.some((key) => theirs.has(key))) return;
+  throw new CommandError(
+    `lease ${id} of etcd cannot be imported, as ${quoteName(outside[0])} has a lease with that ` +
+      "ID in this cluster: move the keys of one side to a new lease, and import again",
+    EXIT.failed,
+  );
 }

@@ -25,7 +25,7 @@ import { AccessError } from "./access-error.ts";
 import { Batches, VALUE_BYTES_MAX } from "./batches.ts";
 import { type Comparison, compare } from "./compare.ts";
 import { ImportedLeases, RENEW_MS } from "./leases.ts";
-import { refuseForeignKeys, refuseForeignLeases } from "./foreign-data.ts";
+import { refuseForeignKeys, refuseForeignLease, refuseForeignLeases } from "./foreign-data.ts";
 import { canCopyViaGateway, copyViaGateway } from "./gateway-copy.ts";
 import { type ImportPlan, planImport } from "./plan.ts";
 import { CompactedError, ImportSource, type ImportSourceOptions } from "./source.ts";
@@ -126,6 +126,10 @@ class EtcdImporter {
   /** Whether some data of etcd has been left out. */
   get isPartial(): boolean {
     return this.#isPartial;
+  }
+
+  get #sides(): { readonly source: ImportSource; readonly target: ImportTarget } {
+    return { source: this.#source, target: this.#target };
   }
 
   /** Copies a snapshot. With --follow, then copies changes until the signal aborts. */
@@ -249,9 +253,8 @@ class EtcdImporter {
       await this.#batches.endRevision();
       await this.#batches.flush();
       let plan = await this.#plan(database);
+      await refuseForeignLeases(this.#sides, prefix, keys.leased.keys());
       if (!this.hasWritten) {
-        const sides = { source: this.#source, target: this.#target };
-        await refuseForeignLeases(sides, prefix, keys.leased.keys());
         if (copiesUsers) await this.#users.refuseConflicts(database.auth);
         else if (database.auth.users.length > 0) this.#warn(USERS_NOT_COPIED);
         // The lock comes after the checks, so that a refused import never blocks other writers.
@@ -390,7 +393,11 @@ class EtcdImporter {
     const obstacles = new LimitViolations();
     for (const change of wanted) checkSize(change, VALUE_BYTES_MAX, obstacles);
     obstacles.check();
-    for (const { lease } of wanted) await this.#leases.hold(lease);
+    for (const { lease } of wanted) {
+      if (this.#leases.isHeld(lease)) continue;
+      await refuseForeignLease(this.#sides, this.#options.prefix, lease);
+      await this.#leases.hold(lease);
+    }
     for (const change of wanted) await this.#batches.add(change);
     await this.#batches.endRevision();
     for (const { key, value } of wanted) {
@@ -401,11 +408,10 @@ class EtcdImporter {
   }
 
   async #compare(): Promise<Comparison> {
-    const sides = { source: this.#source, target: this.#target };
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
       await this.#follow(await this.#source.revision(), NEVER_ABORTED);
       try {
-        return await compare(sides, this.#options.prefix, this.#revision);
+        return await compare(this.#sides, this.#options.prefix, this.#revision);
       } catch (error) {
         if (!(error instanceof CompactedError)) throw error;
       }

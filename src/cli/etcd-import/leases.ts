@@ -35,6 +35,10 @@ export class ImportedLeases {
     this.#target = target;
   }
 
+  isHeld(id: LeaseId): boolean {
+    return this.#held.has(id);
+  }
+
   /** Starts keeping a lease alive. Its TTL comes from `known`, if given, or else from etcd. */
   async hold(id: LeaseId, known?: ReadonlyMap<LeaseId, LeaseRecord>): Promise<void> {
     if (id === 0 || this.#held.has(id)) return;

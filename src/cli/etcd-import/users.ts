@@ -1,4 +1,5 @@
 /** Copies the users and roles of etcd. */
+import { isDeepStrictEqual } from "node:util";
 import { byteStringToText } from "../../lib/buffer.nodejs.ts";
 import type { AuthData } from "../../etcd/files/auth-records.ts";
 import { type Role, ROOT, type User } from "../../core/kv/auth/users.ts";
@@ -90,8 +91,8 @@ export class ImportedUsers {
     if (replaces && !replace) {
       onLeftOut(`user ${text} runs this import, and ${kept}`);
     } else if (!replace && known !== undefined) {
-      const wanted = new Set(roles.map(byteStringToText));
-      const differs = wanted.symmetricDifference(new Set(known.roles)).size > 0;
+      const wanted = roles.map(byteStringToText).toSorted();
+      const differs = !isDeepStrictEqual(wanted, known.roles.toSorted());
       if (differs) onLeftOut(`user ${text} has other roles in etcd, and ${kept}`);
     }
     const names = roles.map((role) => btoa(role));

@@ -88,7 +88,7 @@ describe.skipIf(!hasEtcd)("with real etcd", { timeout: 120_000 }, () => {
     expect((await quorate([...args, "--from-user", "root:pw"])).stderr).toContain('such as "z"');
     expect(await quorate([...args, "--from-user", "root:pw", "--delete-extra"])).toMatchObject({
       code: 0,
-      stderr: "",
+      stderr: expect.stringContaining("this cluster keeps its own"),
     });
     expect(await keysAt(own)).toEqual(await keysAt(theirs));
   });
