@@ -1,6 +1,5 @@
 /** A client for the etcd v3 JSON gateway, which etcd and Quorate both serve. Bytes are base64. */
 import { Buffer } from "node:buffer";
-import { pipeline } from "node:stream";
 import { json, text as readText } from "node:stream/consumers";
 import { textToByteString } from "../lib/buffer.nodejs.ts";
 import type { CallerOptions, CallOptions } from "../client/caller.ts";
@@ -11,9 +10,12 @@ import type { TlsOptions } from "../client/index.ts";
 import { LinkedController } from "../client/linked-controller.ts";
 import { pause } from "../client/retries.ts";
 import { endOfPrefix } from "../lib/bytes.ts";
+import { MIB } from "../lib/read-input.nodejs.ts";
+import { decodeStream } from "../lib/text.nodejs.ts";
 import { printable } from "../lib/text.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { GatewayHttp } from "./gateway-http.ts";
+import { readLines } from "./lines.ts";
 import { tlsAdvice } from "./tls-flags.ts";
 
 /** A key-value pair in the gateway's JSON. Integers are strings, and zero values are omitted. */
@@ -84,6 +86,8 @@ const RETRY_DELAY_MS = 250;
 const ATTEMPT_MIN_MS = 1_000;
 /** Error bodies are truncated, because a proxy may return a whole HTML page. */
 const EXCERPT_CHARS_MAX = 300;
+/** A string of Node.js can be only slightly longer. */
+const WATCH_MESSAGE_BYTES_MAX = 500 * MIB;
 
 /** Returns a gateway client for the cluster that the command is connected to. */
 export function createGatewayClient(access: CallerOptions): EtcdGateway {
@@ -161,17 +165,6 @@ export class EtcdGateway {
    * CommandError if the server rejects the watch. Any other error is retryable.
    */
   async *watch(create: Body, signal: AbortSignal): AsyncGenerator<WatchMessage, void> {
-    const ending = new LinkedController(signal);
-    try {
-      yield* this.#messagesOf(create, ending.signal);
-    } finally {
-      // The splitter reads ahead, so a silent connection would stay open after the caller stops.
-      ending.abort();
-    }
-  }
-
-  async *#messagesOf(create: Body, signal: AbortSignal): AsyncGenerator<WatchMessage, void> {
-    const { default: split } = await import("split2");
     const body = { create_request: create };
     const attempt = this.#watches++;
     const url = `${this.#endpointFor(attempt).url}/v3/watch`;
@@ -181,13 +174,13 @@ export class EtcdGateway {
       const text = `${url} ${errorMessageOf(reply)}`;
       throw isRetryable(reply) ? new Error(text) : new CommandError(text, EXIT.failed);
     }
-    // An error of either stream is thrown by the iteration.
-    const lines: AsyncIterable<string> = pipeline(chunks, split(), () => {});
-    for await (const line of lines) {
-      if (line === "") continue;
-      const { result } = JSON.parse(line) as { readonly result?: WatchMessage };
-      if (result === undefined) throw new Error(`${url} returned ${excerpt(line)}`);
-      yield result;
+    for await (const lines of readLines(decodeStream(chunks, url), url, WATCH_MESSAGE_BYTES_MAX)) {
+      for (const line of lines) {
+        if (line === "") continue;
+        const { result } = JSON.parse(line) as { readonly result?: WatchMessage };
+        if (result === undefined) throw new Error(`${url} returned ${excerpt(line)}`);
+        yield result;
+      }
     }
   }
 

@@ -188,14 +188,15 @@ export class Output {
   }
 
   async #columns(rows: readonly Row[]): Promise<void> {
-    // Imported here, because it is slow to load.
-    const { default: widthOf } = await import("string-width");
+    // Imported here, because only tables need it. It does not use Intl.Segmenter, which crashes a
+    // Node.js without the full data of ICU.
+    const { default: widthOf } = await import("fast-string-width");
     const columns = new Set<string>();
     for (const row of rows) for (const name in row) columns.add(name);
     const names = [...columns];
     const cellOf = (text: string) => ({
       text,
-      width: NARROW.test(text) ? text.length : widthOf(text),
+      width: NARROW.test(text) ? text.length : widthOf(text.normalize()),
     });
     const head = names.map((name) => cellOf(name.toUpperCase()));
     const body = rows.map((row) => names.map((name) => cellOf(oneLine(String(row[name] ?? "-")))));

@@ -1,6 +1,6 @@
 /** The formatting of command output for terminals and pipes. */
 import * as fc from "fast-check";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { displayValue, escapeForTerminal, previewValue, truncate } from "../../src/cli/display.ts";
 import { Output } from "../../src/cli/output.ts";
 import { oneLine } from "../../src/lib/text.ts";
@@ -32,6 +32,17 @@ test("aligns columns by the width that a terminal gives each character", async (
   expect(await printedBy(true, (output) => output.table(wide))).toBe(
     "KEY    VERSION\n東京   1\ne\u0301      1\n👍     1\nab…    1\nabcde  1\n",
   );
+});
+
+test("a table does not need Intl.Segmenter, which crashes without ICU's full data", async () => {
+  const segment = vi.spyOn(Intl.Segmenter.prototype, "segment");
+  onTestFinished(() => segment.mockRestore());
+  const names = ["Zürich", "한국".normalize("NFD")];
+  const table = names.map((city) => ({ city, n: 1 }));
+  expect(await printedBy(true, (output) => output.table(table))).toBe(
+    `CITY    N\nZürich  1\n${names[1]}    1\n`,
+  );
+  expect(segment).not.toHaveBeenCalled();
 });
 
 test("prints JSON lines in a pipe", async () => {

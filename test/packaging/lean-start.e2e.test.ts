@@ -16,11 +16,10 @@ const DEFERRED = [
   "age-encryption/",
   "diff/",
   "jose/",
+  "fast-string-width/",
   "jsonc-parser/",
   "msgpackr-extract/",
   "pino-pretty/",
-  "split2/",
-  "string-width/",
   "yaml/",
 ];
 const FILES_MAX = 20;
@@ -94,12 +93,12 @@ test("commands load the diff code only with --diff", async () => {
 test("commands load the packages for tables and import files only if they use them", async () => {
   const { loadsOf } = await startCluster();
   const packagesOf = async (command: string) => {
-    return ["jsonc-parser/", "split2/", "string-width/"].filter((await loadsOf(command)).isLoaded);
+    return ["jsonc-parser/", "fast-string-width/"].filter((await loadsOf(command)).isLoaded);
   };
   expect(await packagesOf("put key value")).toEqual([]);
   expect(await packagesOf("get key -o table")).toEqual([]);
   expect(await packagesOf("list -o json")).toEqual([]);
-  expect(await packagesOf("list -o table")).toEqual(["string-width/"]);
+  expect(await packagesOf("list -o table")).toEqual(["fast-string-width/"]);
   expect(await packagesOf("import json /dev/null")).toEqual(["jsonc-parser/"]);
 });
 

@@ -4,6 +4,7 @@ import { jsonProblem } from "../../lib/json-problem.ts";
 import { checkSize } from "../../lib/read-input.nodejs.ts";
 import { mayRepeatFields, repeatedFieldIn, repeatedFields } from "../../lib/repeated-fields.ts";
 import { decodeStream } from "../../lib/text.nodejs.ts";
+import { readLines } from "../lines.ts";
 import {
   entryPlaces,
   JSON_BYTES_MAX,
@@ -26,8 +27,6 @@ interface OpenValue {
   depth: number;
 }
 
-/** A CR at the end of a chunk does not match, because an LF may follow it. */
-const LINE_END = /\r?\n|\r(?=[^\n])/;
 const ARRAY_START = /\[\s*(\{|\/[/*]|#|$)/;
 /** The limit on the lines of one object. Short lines take much more memory than their text. */
 const OBJECT_LINES_MAX = 5_000_000;
@@ -58,23 +57,6 @@ export async function* readJsonValues(
   else yield* readSequence(text(), source);
 }
 
-/** Yields the lines that end in each chunk. A long line is scanned only when it has ended. */
-async function* readLines(
-  chunks: AsyncIterable<string>,
-  source: string,
-): AsyncGenerator<readonly string[]> {
-  let held = "";
-  for await (const chunk of chunks) {
-    checkSize(held.length + chunk.length, `a line of ${source}`, JSON_BYTES_MAX);
-    held += chunk;
-    if (!LINE_END.test(chunk)) continue;
-    const lines = held.split(LINE_END);
-    held = lines.pop() ?? "";
-    yield lines;
-  }
-  yield held.split(LINE_END);
-}
-
 function elementsOf(array: string, source: string): readonly JsonValue[] {
   const values = parseWholeJson(array, source) as readonly unknown[];
   const placeOf = entryPlaces(array);
@@ -94,7 +76,7 @@ async function* readSequence(
 ): AsyncGenerator<readonly JsonValue[]> {
   const sequence = new ValueSequence(source);
   let number = 0;
-  for await (const lines of readLines(chunks, source)) {
+  for await (const lines of readLines(chunks, source, JSON_BYTES_MAX)) {
     const values: JsonValue[] = [];
     // Files that were concatenated have a byte order mark each.
     for (const line of lines) values.push(...sequence.add(line.replace(/^\ufeff/, ""), ++number));
