@@ -25,6 +25,7 @@ async function found(read: DumpReader, file: string | Uint8Array): Promise<strin
   for await (const group of read(bytes, "FILE")) all.push(...group);
   return all.map((one) => {
     if ("skipped" in one) return `left out: ${one.skipped}`;
+    if ("omission" in one) return one.omission;
     const pair = [one.key, one.value].map((part) => Buffer.from(part).toString()).join("=");
     return [pair, one.ttlMs, one.warning].filter(Boolean).join(" ");
   });
@@ -120,6 +121,11 @@ test.each([
 test.each([
   ["no keys", etcdOutput(), []],
   ["an empty value", etcdOutput([etcdEntry("a"), etcdEntry("b", "1")]), ["a=", "b=1"]],
+  [
+    "--limit",
+    { ...etcdOutput([etcdEntry("a", "1")]), more: true },
+    ["a=1", expect.stringMatching(/^line 1: .*"more": true.*--limit/)],
+  ],
   ["only keys", etcdOutput([etcdEntry("a")]), [expect.stringContaining("without --keys-only")]],
   [
     "a lease",
@@ -128,6 +134,24 @@ test.each([
   ],
 ])("the output of etcdctl get with %s loses nothing silently", async (_, output, expected) => {
   expect(await found(readJsonLines, JSON.stringify(output))).toEqual(expected);
+});
+
+/** The plain texts of the first entry are valid base64 too. */
+const DECODED = [
+  { ...etcdEntry("a"), key: "/app/env", value: "prod" },
+  { ...etcdEntry("a"), key: "/db/host", value: "db.internal" },
+];
+
+test.each([
+  ["etcd's whole output", readJsonLines, JSON.stringify(etcdOutput(DECODED))],
+  ["the array kvs", readJsonLines, JSON.stringify(DECODED)],
+  ["the entries of kvs", readJsonLines, DECODED.map((each) => JSON.stringify(each)).join("\n")],
+  ["an entry with a decoded key", readJsonLines, JSON.stringify({ ...KVS[0], key: "/db" })],
+  ["a Consul export", readConsulExport, JSON.stringify(DECODED)],
+])("the check of a file refuses %s whose base64 is already decoded", async (_, read, file) => {
+  // As in the check, the groups of entries are not iterated.
+  const checking = Array.fromAsync(read(Readable.from([Buffer.from(file)]), "FILE"));
+  await expect(checking).rejects.toThrow(/not base64, so nothing is imported: .*jq/);
 });
 
 test("an item of the HTTP API stays text, although it has the fields of etcd", async () => {

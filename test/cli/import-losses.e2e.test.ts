@@ -94,6 +94,7 @@ test.each([
   ["consul", '[{"key":"a","flags":42,"value":"MQ=="}]', 6],
   ["consul", '[{"key":"a","flags":0,"value":"MQ=="}]', 0],
   ["json", '{"key":"a","value":"1","lease":7}', 6],
+  ["json", '{"header":{},"kvs":[{"key":"YQ==","value":"MQ=="}],"more":true}', 6],
   ["json", '{"key":"a","value":"1","lease":7,"ttl":600}', 0],
 ])("import %s of %s writes the key, and exits with %i", async (format, input, code) => {
   const cli = await CliFixture.start();

@@ -3,7 +3,8 @@ import { InputError } from "../../lib/input-error.ts";
 import { decodeStream } from "../../lib/text.nodejs.ts";
 import type { DumpEntries, DumpEntry } from "./dump-entry.ts";
 import { entryPlaces, parseWholeJson, readWholeText } from "./json-document.ts";
-import { decodeField } from "./json-lines.ts";
+import { isObject } from "./etcdctl-json.ts";
+import { decodeField, isPlainText } from "./json-lines.ts";
 
 /** Consul's HTTP API adds these counters to an entry. They have no meaning in another store. */
 const COUNTERS = /^(Lock|Create|Modify)Index$/;
@@ -19,7 +20,20 @@ export async function* readConsulExport(
     const advice = "for the output of quorate export, use quorate import json";
     throw new InputError(`the input is not a Consul KV export: ${advice}`);
   }
-  yield decodeEntries(entries, entryPlaces(text));
+  const placeOf = entryPlaces(text);
+  // If one value is already decoded, others may be too, although they are valid base64.
+  const decoded = entries.findIndex(hasPlainValue);
+  if (decoded !== -1) {
+    throw new InputError(
+      `the value of ${placeOf(decoded)} is not base64, so nothing is imported: import the ` +
+        "unchanged export, or pass decoded entries through jq '.[] | {key, value}' to import json",
+    );
+  }
+  yield decodeEntries(entries, placeOf);
+}
+
+function hasPlainValue(entry: unknown): boolean {
+  return isObject(entry) && isPlainText(entry["value"] ?? entry["Value"]);
 }
 
 function* decodeEntries(

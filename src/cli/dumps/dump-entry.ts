@@ -1,7 +1,10 @@
 /** The types shared by the readers of import files. */
 
-/** An entry of an import file: a key, or the reason why the entry is skipped. */
-export type DumpEntry = DumpKey | { readonly skipped: string };
+/**
+ * An entry of an import file: a key, the reason why the entry is skipped, or a note that the file
+ * itself lacks keys.
+ */
+export type DumpEntry = DumpKey | { readonly skipped: string } | { readonly omission: string };
 
 export interface DumpKey {
   readonly key: Uint8Array;

@@ -55,7 +55,7 @@ export async function importKeys(
 class Import {
   imported = 0;
   skipped = 0;
-  /** The number of keys that are imported without some of their attributes. */
+  /** The number of omissions in the file, and of keys that lose some of their attributes. */
   incomplete = 0;
   readonly #session: ImportSession;
   readonly #signal: AbortSignal;
@@ -74,6 +74,10 @@ class Import {
     for (const found of group) {
       if ("skipped" in found) {
         this.#skip(found.skipped);
+        continue;
+      }
+      if ("omission" in found) {
+        this.#warn(found.omission, ++this.incomplete);
         continue;
       }
       if (found.warning !== undefined) this.#warn(found.warning, ++this.incomplete);

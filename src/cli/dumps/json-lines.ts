@@ -13,6 +13,8 @@ const FIELDS = new Set([
 ]);
 
 const EXPECTED = 'each entry must look like {"key": "a", "value": "1"}';
+const PARTIAL_OUTPUT =
+  'this output has "more": true, so it lacks keys: run etcdctl without --limit';
 /** A file that begins with this many invalid entries is refused without reading the rest. */
 const INVALID_AT_START_MAX = 10_000;
 
@@ -24,9 +26,32 @@ export async function* readJsonLines(
   /** The problems of the entries so far. Null after the first valid entry. */
   let problems: string[] | null = [];
   for await (const values of readJsonValues(bytes, source)) {
+    for (const value of values) refuseDecoded(value);
     if (problems !== null && hasValidEntry(entriesOf(values), problems, source)) problems = null;
     yield entriesOf(values);
   }
+}
+
+/**
+ * Throws InputError if one of etcd's entries is not base64. Skipping it would not be enough, as
+ * other plain texts in the file may happen to be valid base64.
+ */
+function refuseDecoded(found: JsonValue): void {
+  if ("problem" in found || !isObject(found.value)) return;
+  const entries = etcdEntriesOf(found.value) ?? (isEtcdEntry(found.value) ? [found.value] : []);
+  for (const entry of entries) {
+    const field = ["key", "value"].find((name) => isPlainText(entry[name]));
+    if (field === undefined) continue;
+    throw new InputError(
+      `${found.place()}: a "${field}" of etcd is not base64, so nothing is imported: import the ` +
+        "unchanged output of etcdctl, or reduce decoded entries with jq '{key, value}'",
+    );
+  }
+}
+
+/** Whether a field is a string that is not base64. */
+export function isPlainText(field: unknown): boolean {
+  return typeof field === "string" && decodeField(field, "base64") === null;
 }
 
 /** Adds the problems before the first valid entry. Throws InputError if there are too many. */
@@ -49,6 +74,9 @@ function* entriesOf(values: readonly JsonValue[]): Generator<DumpEntry> {
     const kvs = etcdEntriesOf(found.value);
     if (kvs === null) yield withLocation(found.place, parseEntry(found.value));
     else yield* entriesOfKvs(kvs, found.place);
+    if (kvs !== null && (found.value as Fields)["more"] === true) {
+      yield { omission: `${found.place()}: ${PARTIAL_OUTPUT}` };
+    }
   }
 }
 
@@ -74,9 +102,7 @@ function parseEtcdEntry(entry: Fields): DumpKey | string {
   if (!("value" in entry)) {
     return '"value" is missing: import the whole output of etcdctl get, without --keys-only';
   }
-  const found = parseFields({ key_encoding: "base64", encoding: "base64", ...entry });
-  if (typeof found !== "string") return found;
-  return `${found} (an entry with etcd's fields is base64, unless it has an "encoding")`;
+  return parseFields({ key_encoding: "base64", encoding: "base64", ...entry });
 }
 
 function parseFields(json: Fields): DumpKey | string {
