@@ -1,7 +1,10 @@
 /** `quorate wait` ends when its condition holds, and outlasts outages. */
+import { connect, createServer } from "node:net";
+import { pipeline } from "node:stream";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { behindProxy } from "../client/fixtures.ts";
 import { faultyLink } from "../support/faulty-link.ts";
+import { freePorts } from "../support/ports.ts";
 import { until } from "../support/until.ts";
 import { CliFixture, UNREACHABLE_URL } from "./fixture.ts";
 import { revisionOf, setKeys } from "./folders/files.ts";
@@ -37,10 +40,62 @@ test("a condition that holds ends the wait, and the value is not printed", async
   const revision = await setKeys(cli, "now/", { a: "secret", empty: "" });
   expect(printed(await cli.call(["wait", "now/a", "secret"]))).toEqual({ key: "now/a", revision });
   expect([await codeOf("now/empty"), await codeOf("now/empty", "")]).toEqual([0, 0]);
-  expect(await codeOf("now/", "--deleted")).toBe(0);
 });
 
-test.for([["no/"], ["no/a", ""], ["no/a", "\ufffd"], ["no/a", "--deleted"]])(
+test.for([[[]], [["open"]], [["--deleted"]]])("a prefix with %j is refused", async ([args]) => {
+  expect(await cli.call(["wait", "jobs/", ...args, "--within", "1s"])).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining("--exact"),
+  });
+});
+
+test("--exact waits for the one key whose name ends with a slash", async () => {
+  await setKeys(cli, "jobs/", { 1: "open" });
+  expect(await codeOf("jobs/", "--exact", "--deleted")).toBe(0);
+});
+
+test.for(["true\n", "true\r\n"])("the content %j of a file matches its line", async (flag) => {
+  await setKeys(cli, "file/", { flag });
+  expect(await codeOf("file/flag", "true", "--within", "30s")).toBe(0);
+  expect(await codeOf("file/flag", flag, "--within", "30s")).toBe(0);
+});
+
+test.for(["true \n", "true\n\n", "\xef\xbb\xbftrue"])("%j causes a hint", async (flag) => {
+  await setKeys(cli, "near/", { flag });
+  const running = cli.start(["wait", "near/flag", "true"]);
+  await until("the command warns", () => running.stderr.includes("white space"));
+  const revision = await setKeys(cli, "near/", { flag: "true" });
+  expect(JSON.parse((await running.ended).stdout)).toMatchObject({ revision });
+});
+
+test("--within is also the time for the first connection", async () => {
+  const [port] = await freePorts(1);
+  const options = ["--within", "5m", "--timeout", "2s", "-e", `127.0.0.1:${port}`];
+  const running = cli.start(["wait", "none", "--deleted", ...options]);
+  await until("the command warns", () => running.stderr.includes("still waiting"));
+  const node = Number(new URL(cli.endpoints).port);
+  await using _relay = createServer((near) => {
+    pipeline(near, connect(node, "127.0.0.1"), near, () => {});
+  }).listen(port, "127.0.0.1");
+  expect((await running.ended).code).toBe(0);
+});
+
+test.for(["--within", "--timeout"])(
+  "if no node listens within %s, the wait fails",
+  async (flag) => {
+    expect(await cli.call(["wait", "a", "-e", UNREACHABLE_URL, flag, "1s"])).toMatchObject({
+      code: 3,
+      stderr: expect.stringContaining(UNREACHABLE_URL),
+    });
+  },
+);
+
+test("a failed TLS handshake ends the wait at once", async () => {
+  const url = cli.endpoints.replace("http:", "https:");
+  expect(await codeOf("a", "-e", url, "--within", "1h")).toBe(3);
+});
+
+test.for([["no"], ["no/a", ""], ["no/a", "\ufffd"], ["no/a", "--deleted"]])(
   "--within ends the wait for %j with 1",
   async (args) => {
     await setKeys(cli, "no/", { a: "\xff" });
@@ -48,10 +103,9 @@ test.for([["no/"], ["no/a", ""], ["no/a", "\ufffd"], ["no/a", "--deleted"]])(
   },
 );
 
-test("bad arguments and a wrong endpoint fail at once", async () => {
+test("bad arguments fail at once", async () => {
   expect([await codeOf("a", "b", "--deleted"), await codeOf("")]).toEqual([2, 2]);
   expect(await codeOf("a", "--within", "0")).toBe(2);
-  expect(await codeOf("a", "-e", UNREACHABLE_URL)).toBe(3);
 });
 
 test("an expiry counts as a deletion", async () => {
