@@ -55,6 +55,9 @@ test("users, roles and tokens control access while authentication is enabled", a
   expect(parseJsonLines(await fixture.call(["token", "list"], ann))).toMatchObject([
     { id: made["id"], user: "ann", purpose: "deploy" },
   ]);
+  expect((await fixture.call(["token", "list", "-o", "table"], ann)).stdout).toMatch(
+    / (90d|89d23h\d+m)\n$/,
+  );
   const mistaken = await fixture.call(["token", "revoke", String(made["token"])], ann);
   expect(mistaken.stderr).toContain("take an id from the list of tokens");
   expect((await fixture.call(["token", "revoke", String(made["id"])], ann)).code).toBe(0);

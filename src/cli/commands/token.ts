@@ -1,7 +1,7 @@
 /** `quorate token …`: API tokens for programs. */
 import type { Command } from "commander";
 import type { Token } from "../../client/index.ts";
-import { readName, readTtl, formatExactDuration } from "../argument-parsers.ts";
+import { readName, readTtl } from "../argument-parsers.ts";
 import { withRawOption } from "../global-options.ts";
 import {
   addSubcommand,
@@ -10,6 +10,7 @@ import {
   type Session,
   warnIfEmpty,
 } from "../session.ts";
+import { formatTimeLeft } from "../units.ts";
 
 interface TokenFlags extends CommonOptions {
   readonly for?: string;
@@ -44,7 +45,7 @@ async function create({ client, output }: Session, flags: TokenFlags): Promise<v
 async function list({ client, output }: Session): Promise<void> {
   const lines = (await client.users.tokens()).map((token) => {
     const { id, user, purpose, expiresInMs } = token;
-    const ttl = formatExactDuration(Math.ceil(expiresInMs / 60_000) * 60_000);
+    const ttl = formatTimeLeft(Math.ceil(expiresInMs / 60_000) * 60_000);
     return { row: { id, user, purpose, ttl }, data: dataOf(token) };
   });
   await output.lines(lines);
