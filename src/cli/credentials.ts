@@ -10,8 +10,8 @@ export interface CredentialFlags {
 }
 
 /** Tokens have no flag, because arguments are visible in the process list. */
-const TOKEN = "QUORATE_TOKEN";
-const USER = "QUORATE_USER";
+export const TOKEN = "QUORATE_TOKEN";
+export const USER = "QUORATE_USER";
 
 export function userOption(): Option {
   const about = `the user; prompts for an omitted password. To use a token, set ${TOKEN}`;

@@ -49,7 +49,7 @@ export async function runCommandLine(): Promise<void> {
   const program = hasUnknownVariables(partial, process.env) ? await createProgram() : partial;
   const warnings = variableWarnings(program, process.env);
   program.hook("preAction", (_program, command) => {
-    if (command.name() !== "complete") refuseMisspelledVariables(program, process.env);
+    if (command.name() !== "complete") refuseMisspelledVariables(program, process.env, command);
     // Skipped for `serve`, which logs the warnings itself, and for shell completion.
     if (!["serve", "complete"].includes(command.name())) warnings.splice(0).forEach(warn);
     wildcardWarnings(command).forEach(warn);

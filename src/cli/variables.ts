@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import { trimEnvValue } from "../lib/text.nodejs.ts";
 import { isOneSlipFrom, nearestName } from "../lib/parse.ts";
+import { TOKEN, USER } from "./credentials.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
 type Environment = Record<string, string | undefined>;
@@ -36,13 +37,20 @@ export function normalizeVariables(env: Environment): void {
 
 /**
  * Throws CommandError for a variable that is almost a known one. Without its value, a node may be
- * open to all, or a command may go to the wrong cluster.
+ * open to all, or a command may go to the wrong cluster. The value does not matter if the known
+ * variable is set too, or if an option of `command` overrides it.
  */
-export function refuseMisspelledVariables(program: Command, env: Readonly<Environment>): void {
+export function refuseMisspelledVariables(
+  program: Command,
+  env: Readonly<Environment>,
+  command = program,
+): void {
   const known = knownVariables(program);
+  const overridden = overriddenVariables(command);
+  const isSet = (name: string) => overridden.has(name) || trimEnvValue(env[name] ?? "") !== "";
   for (const name of unknownVariables(known, env)) {
     const meant = [...known].filter((each) => isOneSlipFrom(name, each));
-    if (meant.length === 0 || meant.some((each) => trimEnvValue(env[each] ?? "") !== "")) continue;
+    if (meant.length === 0 || meant.some(isSet)) continue;
     const problem = name.startsWith("\ufeff") ? "begins with a byte order mark" : "is unknown";
     const advice = `rename it to ${meant.join(" or ")}, or unset it`;
     throw new CommandError(`the variable ${name} ${problem}: ${advice}`, EXIT.usage);
@@ -63,6 +71,15 @@ export function variableWarnings(program: Command, env: Readonly<Environment>): 
 /** Whether a variable is probably meant for Quorate, although no command of `program` reads it. */
 export function hasUnknownVariables(program: Command, env: Readonly<Environment>): boolean {
   return unknownVariables(knownVariables(program), env).length > 0;
+}
+
+/** The variables that have no effect, because their options are on the command line. */
+function overriddenVariables(command: Command): ReadonlySet<string> {
+  const names = command.options
+    .filter((option) => command.getOptionValueSource(option.attributeName()) === "cli")
+    .flatMap(({ envVar }) => envVar ?? []);
+  // A user replaces a token.
+  return new Set(command.opts()["user"] && names.includes(USER) ? [...names, TOKEN] : names);
 }
 
 function knownVariables(program: Command): ReadonlySet<string> {

@@ -55,6 +55,20 @@ test.each([
   expect((await runWith({ [name]: "x", [meant]: "x" })).code).toBe(0);
 });
 
+test.each([
+  ["QUORATE_ENDPOINT", []],
+  ["QUORATE_TIMEOUTS", ["--timeout", "1s"]],
+  ["QUORATE_TOKNE", ["--user", "ann:secret"]],
+])("%s only causes a warning if an option overrides it", async (name, options) => {
+  const args = ["-e", "127.0.0.1:1", "get", "a", ...options];
+  const warning = expect.stringContaining(`${name} is unknown and ignored`);
+  expect(await inProcess(args, { env: { [name]: "x" } })).toMatchObject({
+    code: 3,
+    stderr: warning,
+  });
+  expect((await inProcess(args, { env: { QUORATE_CACERTS: "x" } })).code).toBe(2);
+});
+
 test.each(["QUORATE_ROOT_PASWRD", "QUORATE_TNKEO", "QUORATE_VERSION", "QUORATE_KEYS"])(
   "%s only causes a warning",
   async (name) => {
