@@ -158,7 +158,8 @@ export function parseJson(
   reviver?: (name: string, value: unknown, context?: { readonly source?: string }) => unknown,
 ): unknown {
   try {
-    return JSON.parse(value, reviver) as unknown;
+    // Some editors save a byte order mark.
+    return JSON.parse(value.replace(/^\ufeff/, ""), reviver) as unknown;
   } catch (cause) {
     const facts = { code: "NOT_JSON", outcome: "not_applied", retryable: false, cause } as const;
     throw new QuorateError(`the value of "${key}" is not JSON`, facts);

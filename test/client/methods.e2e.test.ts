@@ -68,6 +68,13 @@ describe("single keys", () => {
     expect(await failureOf(client.getJson(key))).toMatchObject({ code: "NOT_JSON" });
   });
 
+  test("getJson and updateJson read a value that has a byte order mark", async () => {
+    await client.put(key, '\ufeff{"retries": 3}\r\n');
+    expect(await client.getJson(key)).toEqual({ retries: 3 });
+    const { value } = await client.updateJson(key, (old) => ({ ...old, debug: true }));
+    expect(value).toEqual({ retries: 3, debug: true });
+  });
+
   test.each(["..", "a//b/", "%2F", "x/increment", "__proto__", "ä ?#&+", "\n"])(
     "the key %o can be written, read and deleted",
     async (name) => {
