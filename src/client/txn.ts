@@ -12,6 +12,7 @@ import {
   validateString,
 } from "./arguments.ts";
 import type { Caller, CallOptions } from "./caller.ts";
+import { type ExpiryJson, expiryOfEntry, isEntry, readRemainingTtl } from "./entry-expiry.ts";
 import { TXN_FIELDS } from "./known-fields.ts";
 import { lacksPrevious, type PutJson, valuesOmittedError } from "./omitted-values.ts";
 import { expiryFieldsOf, incrementFieldsOf, type LifeOptions } from "./single-keys.ts";
@@ -21,6 +22,7 @@ import {
   type EntryJson,
   entryFromJson,
   entryOrNull,
+  isTtlLease,
   OMITTED_BYTES,
   validateEncoding,
   validateLeaseId,
@@ -164,11 +166,16 @@ const validateRelation = oneOf<Relation>("=", "!=", "<", ">");
 
 export async function runTxn(caller: Caller, txn: Txn, options: CallOptions): Promise<TxnResult> {
   validateObject("a transaction", txn, TXN_FIELDS.txn);
+  const unknownTtls: ExpiryJson[] = [];
+  const toJson = (name: string, each: Operation) => operationJson(name, each, unknownTtls);
   const json = {
     compare: optionalList("compare", txn.compare, compareJson) ?? [],
-    success: optionalList("success", txn.success, operationJson) ?? [],
-    failure: optionalList("failure", txn.failure, operationJson) ?? [],
+    success: optionalList("success", txn.success, toJson) ?? [],
+    failure: optionalList("failure", txn.failure, toJson) ?? [],
   };
+  if (unknownTtls.length > 0) {
+    await Promise.all(unknownTtls.map((put) => readRemainingTtl(caller, put, options)));
+  }
   const call = { kind: txnKindOf(json), method: "POST", path: "/v1/txn", json } as const;
   const response = await caller.call<TxnResultJson>(call, options);
   const { succeeded, revision, results } = response;
@@ -198,13 +205,21 @@ function compareJson(name: string, compare: Compare): object {
   };
 }
 
-function operationJson(name: string, operation: Operation): OperationJson {
+/** Adds a put to `unknownTtls` if its remaining TTL must be read before it is sent. */
+function operationJson(
+  name: string,
+  operation: Operation,
+  unknownTtls: ExpiryJson[],
+): OperationJson {
   validateObject(name, operation, TXN_FIELDS.operation);
   const kind = onlyFieldOf("an operation", operation, OPERATIONS);
   validateObject(kind, operation[kind] as object, TXN_FIELDS[kind]);
   if (operation.put !== undefined) {
     const put = withExactValue(operation.put);
-    return { put: { ...keyJson(put), ...valueJson(put), ...expiryFieldsOf(put), ...prev(put) } };
+    const life = isEntry(put) ? expiryOfEntry(put) : put;
+    const json = { ...keyJson(put), ...valueJson(put), ...expiryFieldsOf(life), ...prev(put) };
+    if (isEntry(put) && isTtlLease(life.lease)) unknownTtls.push(json);
+    return { put: json };
   }
   if (operation.get !== undefined) return { get: getJson(operation.get) };
   if (operation.delete !== undefined) {

@@ -168,6 +168,14 @@ export function validateLeaseId(name: string, id: number | string, min = 1): num
   return Number.isSafeInteger(number) ? validateInteger(name, number, min) : String(BigInt(id));
 }
 
+/** The server takes the ids of the leases of TTLs from this one on. */
+const TTL_LEASE_ID_MIN = 2 ** 52;
+
+/** Whether a put with a TTL has created this lease for one key. */
+export function isTtlLease(id: number | string | undefined): boolean {
+  return typeof id === "number" && id >= TTL_LEASE_ID_MIN;
+}
+
 /** Converts a Date to RFC 3339. The server checks strings. Throws TypeError for anything else. */
 export function timeToString(name: string, time: Date | string | undefined): string | undefined {
   if (time === undefined || typeof time === "string") return time;
