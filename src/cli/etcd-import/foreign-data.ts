@@ -1,0 +1,67 @@
+/** Refuses an import that would harm keys that did not come from etcd. */
+import { createClient } from "@connectrpc/connect";
+import type { Key } from "../../core/kv/mvcc/key.ts";
+import type { LeaseId } from "../../core/kv/mvcc/version.ts";
+import { quoteName } from "../../etcd/files/limit-violations.ts";
+import { Lease } from "../../etcd/proto/etcd_pb.ts";
+import { textToByteString } from "../../lib/buffer.nodejs.ts";
+import { byteString } from "../../lib/bytes.ts";
+import { CommandError, EXIT } from "../exit.ts";
+import { pluralize } from "../units.ts";
+import type { ImportSource } from "./source.ts";
+import type { ImportTarget } from "./target.ts";
+
+interface Sides {
+  readonly source: ImportSource;
+  readonly target: ImportTarget;
+}
+
+export function refuseForeignKeys(keys: readonly Key[]): void {
+  if (keys.length === 0) return;
+  throw new CommandError(
+    `this cluster has ${pluralize(keys.length, "key")} that etcd does not have, such as ` +
+      `${keys.slice(0, 3).map(quoteName).join(", ")}, so nothing was imported: choose a --prefix ` +
+      "without them, or let --delete-extra delete them",
+    EXIT.failed,
+  );
+}
+
+/** Like `refuseForeignLease`, but reads only the leases that the target has. */
+export async function refuseForeignLeases(
+  sides: Sides,
+  prefix: string,
+  ids: Iterable<LeaseId>,
+): Promise<void> {
+  const wanted = new Map([...ids].map((id) => [String(id), id]));
+  if (wanted.size === 0 || !(await sides.target.hasDataOutside(prefix))) return;
+  for await (const lease of sides.target.leases.list()) {
+    const id = wanted.get(String(lease.id));
+    if (id !== undefined) await refuseForeignLease(sides, prefix, id);
+  }
+}
+
+/**
+ * An import sets the deadline of a lease, so its ID must not belong to other keys of the target. A
+ * lease that has one of those keys in etcd too was copied with another prefix.
+ */
+export async function refuseForeignLease(
+  { source, target }: Sides,
+  prefix: string,
+  id: LeaseId,
+): Promise<void> {
+  if (prefix === "" || id === 0) return;
+  const start = textToByteString(prefix);
+  const signedId = BigInt.asIntN(64, BigInt(id));
+  const outside = (await target.keysOfLease(signedId)).filter((key) => !key.startsWith(start));
+  if (outside[0] === undefined) return;
+  const { keys } = await source.call((transport, options) => {
+    return createClient(Lease, transport).leaseTimeToLive({ ID: signedId, keys: true }, options);
+  });
+  const theirs = new Set(keys.map((key) => byteString(key)));
+  if (outside.some((key) => theirs.has(key))) return;
+  throw new CommandError(
+    `lease ${id} of etcd cannot be imported, as ${quoteName(outside[0])} has a lease with that ` +
+      "ID in this cluster: move the keys of one side to a new lease, and import again",
+    EXIT.failed,
+  );
+}
