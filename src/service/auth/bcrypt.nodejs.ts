@@ -19,7 +19,8 @@ const THREAD = `
 export async function bcrypt(password: string, salt: string | number): Promise<string> {
   const workerData = { source: bcryptSource(), password, salt };
   const [hash] = await once(
-    new Worker(THREAD, { eval: true, execArgv: [], workerData }),
+    // A thread would run the preloads of NODE_OPTIONS, even in the single executable.
+    new Worker(THREAD, { eval: true, execArgv: [], env: {}, workerData }),
     "message",
   );
   return hash as string;
