@@ -33,8 +33,8 @@ Exit codes: 0 success; 1 a key changed meanwhile, nothing changed, or --exit-cod
 
 const PUSH_NOTES = `
 Each file becomes a key: the prefix, and then its path. Only differences are written, in one
-transaction of up to 10,000 changes and 8 MiB, in base64. A file that a .gitignore inside the folder
-names stops the push, unless --exclude leaves it out or --include-ignored is set.
+transaction of up to 10,000 changes and 8 MiB, in base64. A file that Git ignores stops the push,
+unless --exclude leaves it out or --include-ignored is set.
 ${EXCLUSIONS}
 
 Examples:
@@ -62,7 +62,7 @@ const PULL_NOTES = `
 Each key becomes a file, and each changed file is replaced by a rename. The program runs when the
 folder holds one whole revision that it has not yet accepted. If it fails, the next pull repeats it.
 The variable QUORATE_REVISION has that revision.
-If the folder has no file in common with the prefix, --delete asks before it deletes a file.
+--delete spares the files that Git ignores, and asks before it deletes most of the folder's files.
 ${EXCLUSIONS}
 
 Examples:
@@ -86,7 +86,7 @@ function addPushCommand(program: Command): void {
     .addArgument(folderArgument())
     .addArgument(prefixArgument())
     .option("--delete", "also delete the keys that have no file")
-    .option("--include-ignored", "also push the files that a .gitignore names");
+    .option("--include-ignored", "also push the files that Git ignores");
   withWriteOptions(command)
     .addHelpText("after", PUSH_NOTES)
     .action(async (folder: string, prefix: string, flags: CommonOptions & PushFlags) => {
@@ -164,7 +164,8 @@ function addPullCommand(program: Command): void {
     .addArgument(folderArgument())
     .argument("[program...]", "the program to run after a change, after --")
     .option("--delete", "also delete the files that have no key")
-    .option("--yes", "delete without confirmation, even if no file in the folder has a key")
+    .option("--include-ignored", "with --delete, also delete the files that Git ignores")
+    .option("--yes", "delete without confirmation, even most of the folder's files")
     .addOption(excludeOption())
     .option("--dry-run", "list every change, write nothing, and run no program")
     .option("--revision <n>", "read at this revision", integerParser(1))

@@ -24,6 +24,13 @@ export class KeyTree {
     return this.#fileCount > 0;
   }
 
+  /** Returns the value of a key that is a file, or null. */
+  get(name: string): Uint8Array | null {
+    let node: KeyNode | undefined = this.root;
+    for (const segment of segmentsOf(name)) node = node?.children?.get(segment);
+    return node?.bytes ?? null;
+  }
+
   /** Sets a key, or deletes it with null. */
   set(name: string, bytes: Uint8Array | null): void {
     const path: (readonly [parent: KeyNode, segment: string])[] = [];

@@ -7,15 +7,19 @@ import { Output } from "../output.ts";
 import { Progress } from "../progress.ts";
 import type { IsExcluded } from "./exclusions.ts";
 import type { Folder } from "./folder.ts";
+import { RULES_FILE } from "./git-ignore.ts";
 import { KeyTree } from "./key-tree.ts";
-import { isFolderName, problemOfName, type SkipReason } from "./names.ts";
+import { isFolderName, problemOfName, segmentsOf, type SkipReason } from "./names.ts";
 import { type ApplyOptions, applyPlan, removalsOf } from "./pull-apply.ts";
+import { ignoredAroundPull, withRulesKept } from "./pull-ignored.ts";
 import { planPull, type PullPlan } from "./pull-plan.ts";
 import { STAGING_PATH_BYTES } from "./staging.ts";
 
 export interface MirrorOptions {
   readonly folder: Folder;
   readonly deletes: boolean;
+  /** Whether the files that Git ignores are deleted too. */
+  readonly includesIgnored: boolean;
   readonly isExcluded: IsExcluded;
 }
 
@@ -62,21 +66,24 @@ export class Mirror {
     }
     if (ofName !== null) return;
     this.#tree.set(name, problem === null && typeof value !== "string" ? value : null);
+    // Whether a rules file may be deleted depends on all files below it.
+    if (value === null && segmentsOf(name).at(-1) === RULES_FILE) this.#changed = null;
     this.#changed?.add(name);
   }
 
   /** Compares the keys with the folder. Throws CommandError. */
   plan(): PullPlan {
-    const { folder, deletes, isExcluded } = this.#options;
+    const { folder, deletes, includesIgnored, isExcluded } = this.#options;
     const isSpared = (name: string): boolean => this.#unwritten.has(name) || isExcluded(name);
+    const isIgnored = includesIgnored ? () => false : ignoredAroundPull(folder, this.#tree);
     if (folder.identity() !== this.#identity) {
       this.#changed = null;
       this.#verified.clear();
     }
     const [verified, progress] = [this.#verified, this.#progress];
     try {
-      const options = { folder, deletes, isSpared, verified, progress };
-      return planPull(this.#tree.root, this.#changed, options);
+      const options = { folder, deletes, isSpared, isIgnored, verified, progress };
+      return withRulesKept(planPull(this.#tree.root, this.#changed, options));
     } finally {
       progress.end();
     }

@@ -18,19 +18,24 @@ export class NoConsentError extends CommandError {}
 
 const NAMED_FILES_MAX = 3;
 
-/** `plan` must cover the whole folder. Rejects with NoConsentError, or with the signal's reason. */
+/**
+ * Asks before a plan deletes most of the files. `plan` must cover the whole folder. Rejects with
+ * NoConsentError, or with the signal's reason.
+ */
 export async function requireConsent(
   plan: PullPlan,
   { folder, hasConsent }: ConsentOptions,
   signal: AbortSignal,
 ): Promise<void> {
-  if (hasConsent || plan.sharesFile) return;
+  if (hasConsent) return;
   const files = removalsOf(plan).filter(({ name }) => !isFolderName(name));
-  if (files.length === 0) return;
+  // Spared files do not count, because the wrong folder often has many, as in `node_modules`.
+  if (files.length <= plan.sharedFiles) return;
   const names = files.slice(0, NAMED_FILES_MAX).map(({ name }) => folder.display(name));
   const count = pluralize(files.length, "file");
   const loss = `--delete would delete ${count}, such as ${names.join(", ")}`;
-  const problem = `${folder.display("")} has no file in common with the prefix, and ${loss}`;
+  const shared = plan.sharedFiles === 0 ? "no file" : `only ${pluralize(plan.sharedFiles, "file")}`;
+  const problem = `${folder.display("")} has ${shared} in common with the prefix, and ${loss}`;
   if (!process.stdin.isTTY) {
     throw new NoConsentError(`${problem}: check the folder, or add --yes`, EXIT.usage);
   }

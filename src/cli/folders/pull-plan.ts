@@ -42,8 +42,12 @@ export interface PullPlan {
   /** The staging folders of other pulls, which have probably been killed. */
   readonly leftovers: string[];
   readonly skipped: Map<string, SkipReason>;
-  /** Whether one of the compared keys already has a file, with any content. */
-  sharesFile: boolean;
+  /** The files and folders without a key that stay because Git ignores them. */
+  readonly ignored: string[];
+  /** The `.gitignore` files without a key that stay because they are above such an entry. */
+  readonly keptRules: readonly string[];
+  /** The number of compared keys that already have a file, with any content. */
+  sharedFiles: number;
 }
 
 export interface PlanOptions {
@@ -51,6 +55,8 @@ export interface PlanOptions {
   readonly deletes: boolean;
   /** Whether `--delete` must leave a name alone. A folder's name ends with a slash. */
   readonly isSpared: (name: string) => boolean;
+  /** Like `isSpared`, for what Git ignores. The plan lists these names. */
+  readonly isIgnored: (name: string) => boolean;
   /**
    * The names that are known to be on disk in exactly this spelling. The plan adds to them. For any
    * other name that exists, its folder must be listed, as the file system may ignore case.
@@ -104,7 +110,9 @@ class Planner {
     removals: [],
     leftovers: [],
     skipped: new Map(),
-    sharesFile: false,
+    ignored: [],
+    keptRules: [],
+    sharedFiles: 0,
   };
   /** The name that was read last, for an error. */
   #current = "";
@@ -158,7 +166,7 @@ class Planner {
     } else if (isFolderNode(node) || !stats.isFile()) {
       this.#displace(visit, { segment, obstacle: segment }, node);
     } else {
-      this.#plan.sharesFile = true;
+      this.#plan.sharedFiles++;
       if (this.#hasContent(name, stats, node.bytes)) return;
       const entry = { name, bytes: node.bytes, replaces: stats, isListed: true };
       writes.push({ parent, entries: [entry], obstacles: [] });
@@ -234,6 +242,10 @@ class Planner {
     const stats = this.#stat(name);
     if (stats === null) return true;
     if (!stats.isFile() && isSpared(`${name}/`)) return false;
+    if (this.#isIgnored(name, stats)) {
+      this.#plan.ignored.push(stats.isDirectory() ? `${name}/` : name);
+      return false;
+    }
     if (isTooDeep(name)) throw this.#folder.refusal(name, "is nested too deeply");
     if (!stats.isDirectory()) {
       removals.push({ name, isListed: true });
@@ -245,6 +257,12 @@ class Planner {
     if (results.includes(false)) return false;
     removals.push({ name: `${name}/`, isListed: results.length === 0 });
     return true;
+  }
+
+  /** A link may stand for a file or for a folder. */
+  #isIgnored(name: string, stats: Stats): boolean {
+    const { isIgnored } = this.#options;
+    return (!stats.isDirectory() && isIgnored(name)) || (!stats.isFile() && isIgnored(`${name}/`));
   }
 
   /** Returns null for the `lost+found` at the top of a disk, which only root may read. */

@@ -42,6 +42,16 @@ export function printSkipped({ output, prefix }: Reported, mirror: Mirror): Skip
   return [...skipped.values()];
 }
 
+/** Returns a notice for each entry that stays although it has no key. */
+export function sparedNotices({ folder }: Reported, { ignored, keptRules }: PullPlan): string[] {
+  const notice = (name: string, reason: string): string =>
+    `kept ${folder.display(name)}, ${reason}; --include-ignored deletes it`;
+  return [
+    ...ignored.map((name) => notice(name, "which Git ignores")),
+    ...keptRules.map((name) => notice(name, "whose folder has files that Git ignores")),
+  ];
+}
+
 export function printResult({ output, folder }: Reported, round: Round): void {
   const counts = countsOf(round);
   const [path, { revision }] = [folder.display(""), round];

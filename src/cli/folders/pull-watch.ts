@@ -25,7 +25,7 @@ import {
 import { removalsOf } from "./pull-apply.ts";
 import { NoConsentError, requireConsent } from "./pull-consent.ts";
 import { QuietWait } from "./pull-quiet.ts";
-import { printResult, printSkipped } from "./pull-report.ts";
+import { printResult, printSkipped, sparedNotices } from "./pull-report.ts";
 
 const RETRY_FIRST_MS = 1_000;
 const RETRY_MAX_MS = 60_000;
@@ -62,6 +62,8 @@ class Watch {
   #isEmpty = false;
   /** Only the first plan shows whether the folder is the wrong one. */
   #isFolderAccepted = false;
+  /** The latest notices about spared files, which are not repeated. */
+  #notices: ReadonlySet<string> = new Set();
   /** The number of rounds in a row that have failed. */
   #failures = 0;
   /** Runs between a failed round and its retry. */
@@ -180,6 +182,9 @@ class Watch {
     const plan = await mirror.write(writeOptionsOf(job, this.#signal), planned);
     this.#heldRevision = revision;
     const skipped = printSkipped(job, mirror);
+    const notices = new Set(sparedNotices(job, plan));
+    for (const notice of notices) if (!this.#notices.has(notice)) job.session.warn(notice);
+    if (notices.size > 0) this.#notices = notices;
     const hasChanged = plan.writes.length + plan.removals.length > 0;
     if (hasChanged || heldRevision === null) printResult(job, { plan, revision, skipped });
     return hasChanged;

@@ -15,11 +15,18 @@ import { type Candidate, LockKeys } from "./lock-keys.ts";
 import { Mirror, type MirrorOptions, type WriteOptions } from "./mirror.ts";
 import { type SkipReason } from "./names.ts";
 import { type ConsentOptions, requireConsent } from "./pull-consent.ts";
-import { printPlan, printResult, printSkipped, type Reported } from "./pull-report.ts";
+import {
+  printPlan,
+  printResult,
+  printSkipped,
+  type Reported,
+  sparedNotices,
+} from "./pull-report.ts";
 import { Reload } from "./reload.ts";
 
 export interface PullFlags {
   readonly delete?: boolean;
+  readonly includeIgnored?: boolean;
   readonly exclude?: readonly string[];
   readonly dryRun?: boolean;
   readonly revision?: number;
@@ -55,6 +62,7 @@ export async function preparePull(
     prefix,
     output: session.output,
     deletes: flags.delete === true,
+    includesIgnored: flags.includeIgnored === true,
     hasConsent: flags.yes === true,
     isExcluded: await exclusionsOf(flags.exclude, session.warn),
     lockKeys: new LockKeys(session.access, prefix),
@@ -96,6 +104,7 @@ export async function pull(
     const plan = mirror.plan();
     mirror.noteSkipped(plan);
     const skipped = printSkipped(job, mirror);
+    for (const notice of sparedNotices(job, plan)) session.warn(notice);
     printPlan(job, { plan, revision, skipped });
     return isPartial(skipped) ? EXIT.partly : EXIT.done;
   }
@@ -104,6 +113,7 @@ export async function pull(
     await requireConsent(planned, job, signal);
     const plan = await mirror.write(writeOptionsOf(job, signal), planned);
     const skipped = printSkipped(job, mirror);
+    for (const notice of sparedNotices(job, plan)) session.warn(notice);
     printResult(job, { plan, revision, skipped });
     signal.throwIfAborted();
     const code = await job.reload.runIfPending(revision);

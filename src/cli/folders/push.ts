@@ -60,7 +60,7 @@ export async function push(
 async function compare(job: Push): Promise<Comparison> {
   const { session, flags, folder, prefix } = job;
   const content = readFolder(folder, job);
-  if (flags.includeIgnored !== true) await refuseIgnoredFiles(folder, content);
+  if (flags.includeIgnored !== true) refuseIgnoredFiles(folder, content);
   if (content.files.size === 0) {
     const text = `${folder.display("")} has no files to push`;
     if (flags.delete) throw new CommandError(`${text}: nothing was deleted`, EXIT.failed);

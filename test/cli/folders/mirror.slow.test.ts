@@ -14,7 +14,7 @@ const OPTIONS = {
 };
 
 function mirrorOf(folder: Folder, keys: ReadonlyMap<string, string>, deletes = true): Mirror {
-  const mirror = new Mirror({ folder, deletes, isExcluded: () => false });
+  const mirror = new Mirror({ folder, deletes, includesIgnored: false, isExcluded: () => false });
   for (const [name, value] of keys) mirror.set(name, Buffer.from(value));
   return mirror;
 }

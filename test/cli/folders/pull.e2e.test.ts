@@ -98,7 +98,7 @@ test("--dry-run lists what --delete removes, but not reserved or excluded names"
     `update ${folder}/a`,
   ]);
   expect(filesOf(folder)).toEqual(all);
-  expect((await pull("del/", folder, ...flags)).code).toBe(0);
+  expect((await pull("del/", folder, ...flags, "--yes")).code).toBe(0);
   expect(filesOf(folder)).toEqual({ ...kept, a: "1" });
   expect(fs.readdirSync(folder)).not.toContain("gone");
 });

@@ -1,4 +1,4 @@
-/** A push refuses the files that a `.gitignore` inside its folder names. */
+/** A push refuses the files that Git ignores. */
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
@@ -48,6 +48,8 @@ test.each<[string, Files, string]>([
 test.each<[string, Files]>([
   ["a negation", { ".gitignore": "*.env\n!sample.env", "sample.env": "1" }],
   ["a nested negation", { ".gitignore": "*.env", "a/.gitignore": "!b.env", "a/b.env": "1" }],
+  ["a folder that is admitted again", { ".gitignore": "e/", "a/.gitignore": "!e/", "a/e/b": "1" }],
+  ["the rule for the icons of macOS", { ".gitignore": "Icon\r\r\n", "Icon/logo.svg": "1" }],
   ["a rule of another folder", { "a/.gitignore": "key", "b/key": "1", key: "1" }],
   ["an anchored rule", { ".gitignore": "/key", "a/key": "1" }],
   ["a rule for folders", { ".gitignore": "key/", key: "1" }],
@@ -58,7 +60,14 @@ test.each<[string, Files]>([
   expect([code, names]).toEqual([0, Object.keys(files).toSorted()]);
 });
 
-test("a .gitignore above the folder does not apply", async () => {
+test.each(["config", "build"])("the rules at the top of a checkout apply in %s", async (name) => {
+  const files = { [`${name}/.env`]: "secret", [`${name}/site.conf`]: "1" };
+  const top = folderOf({ ".git/HEAD": "", ".gitignore": "build/\n.env", ...files });
+  expect(await push(join(top, name))).toMatchObject({ code: 3, names: [] });
+  expect((await push(join(top, name), "--exclude", ".env")).names).toEqual(["site.conf"]);
+});
+
+test("outside a checkout, a .gitignore above the folder does not apply", async () => {
   const parent = folderOf({ ".gitignore": "build/\n*.conf", "build/site.conf": "1" });
   expect((await push(join(parent, "build"))).names).toEqual(["site.conf"]);
 });

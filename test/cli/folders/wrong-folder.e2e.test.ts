@@ -1,4 +1,4 @@
-/** A pull does not delete the files of a folder that shares none with the prefix by accident. */
+/** A pull does not delete most of the files of a folder by accident. */
 import { readdirSync } from "node:fs";
 import { afterAll, expect, test } from "vitest";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
@@ -22,6 +22,7 @@ const UNRELATED: [string, Files][] = [
   ["the parent of the right folder", { "nginx.conf": "1", "web/site.conf": "1" }],
   ["a folder that shares only a subfolder", { "sub/other": "1" }],
   ["a folder whose files are obstacles", { sub: "1", "site.conf/x": "1" }],
+  ["a folder that shares a minority", { "site.conf": "0", "src/a.ts": "1", "src/b.ts": "1" }],
 ];
 
 test.each(UNRELATED)("%s is left alone without --yes", async (_, files) => {
