@@ -91,14 +91,13 @@ describe.runIf(process.platform === "linux")("the processes of a program", () =>
 
   test.for(["proc", "ps"])("end if the command is killed (%s)", async (name, { skip }) => {
     skip(name === "ps" && !has("ps"), "no ps");
-    const withoutVariables = name === "ps" ? "" : "env -i";
     const traps = 'trap "" TERM; trap "echo signaled" USR2';
     const script = [
       `env -u QUORATE_RUN_IDS ${WORK.replace("pid", "daemon")} &`,
       `(${WORK} &)`,
       `(trap '' TERM; setsid ${WORK} &)`,
-      `(trap '' TERM; exec ${withoutVariables} ${WORK}) &`,
-      `exec ${withoutVariables} sh -c '${traps}; echo pid $$.; while sleep 0.1; do :; done'`,
+      `(trap '' TERM; exec env -i ${WORK}) &`,
+      `exec env -i sh -c '${traps}; echo pid $$.; while sleep 0.1; do :; done'`,
     ];
     const others = await workersOf(lock(`spared-${name}`, WORK));
     const env = name === "ps" ? { NODE_OPTIONS: AS_MAC } : {};

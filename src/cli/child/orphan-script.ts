@@ -4,7 +4,7 @@
  * little memory after the kernel has run out of it.
  *
  * A process can still outlive the lock if it belongs to another user, or if `/bin/sh` is missing or
- * is killed too. Outside Linux, so can a process that has replaced its environment.
+ * is killed too.
  */
 import type { TreeMembers } from "./process-tree.ts";
 
@@ -41,12 +41,35 @@ scan() {
   done
 }`;
 
-/** Without `/proc`, only the ID in their environment identifies the processes. */
+/**
+ * The start time of a member is its time of day here. `ps` ends before `awk` starts, because it
+ * would list the ID in the arguments of `awk`. For the same reason, this text avoids the name of
+ * the variable that exempts a process.
+ */
 const SCAN_PS = `
 scan() {
-  pids=$(ps axeww -o pid= -o command= | while read -r pid rest; do
-    case $rest in (*"$id"*) echo "$pid" ;; esac
-  done)
+  table=$(LC_ALL=C TZ=UTC ps axeww -o pid= -o ppid= -o state= -o lstart= -o command=)
+  members=$(printf '%s\\n' "$table" | awk -v id="$id" -v known="$members" '
+    function admit(pid, child) {
+      if (pid in admitted) return
+      admitted[pid] = 1
+      printf "%s ", word[pid]
+      for (child in parent) if (parent[child] == pid) admit(child)
+    }
+    $3 ~ /^Z/ { next }
+    index($0, id) { marked[++count] = $1 }
+    index($0, id) || !/QUORATE_RUN[=]/ {
+      parent[$1] = $2
+      word[$1] = $1 ":" $7
+      owner[word[$1]] = $1
+    }
+    END {
+      total = split(known, words, " ")
+      for (at = 1; at <= total; at++) if (words[at] in owner) admit(owner[words[at]])
+      for (at = 1; at <= count; at++) admit(marked[at])
+    }')
+  pids=
+  for each in $members; do pids="$pids \${each%%:*}"; done
 }`;
 
 /** Defines `end_orphans`, whose arguments are the words of `orphanOrder`. */
@@ -67,8 +90,15 @@ end_orphans() {
   done
 }`;
 
+/** The start time as the shell reads it: in clock ticks from `/proc`, or as hh:mm:ss from `ps`. */
+function startWord(started: number): string {
+  return process.platform === "linux"
+    ? String(started)
+    : new Date(started).toISOString().slice(11, 19);
+}
+
 /** `graceMs` is the time from SIGTERM to SIGKILL. */
 export function orphanOrder({ id, startTimes }: TreeMembers, graceMs: number): string {
-  const members = [...startTimes].map(([pid, started]) => `${pid}:${started}`);
+  const members = [...startTimes].map(([pid, started]) => `${pid}:${startWord(started)}`);
   return [id, (graceMs / 1_000).toFixed(3), ...members].join(" ");
 }
