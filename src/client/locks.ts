@@ -110,6 +110,14 @@ export class Lock {
   }
 
   /**
+   * The time in milliseconds until the lock can expire, unless it is renewed. It does not reflect a
+   * release, or the deletion of the lock's key.
+   */
+  get remainingMs(): number {
+    return Math.max(0, this.#validUntil - now());
+  }
+
+  /**
    * Throws LOCK_LOST if the lock may be lost by now. `signal` comes late if the event loop is
    * blocked or the process was stopped: call this before and after each important step.
    */
@@ -230,7 +238,7 @@ export function renewLock(
   return caller.call(call, inLane("upkeep", options));
 }
 
-function lockLost(name: string, cause: unknown): QuorateError {
+export function lockLost(name: string, cause: unknown): QuorateError {
   const facts = { code: "LOCK_LOST", outcome: "unknown", retryable: false } as const;
   return new QuorateError(`the lock "${name}" may be lost: it was not renewed`, {
     ...facts,

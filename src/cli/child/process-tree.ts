@@ -12,6 +12,7 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { readdirSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { now, sleepUntil } from "../../client/clock.ts";
 import { readSystemFile, unlessRefused } from "../../lib/system.nodejs.ts";
 import { hasAction } from "../../server/process/signals.ts";
 import { inheritedStdio } from "./inherited-descriptors.ts";
@@ -118,8 +119,9 @@ export class ProcessTree {
     for (const pid of this.scan(groupSignal)) this.send("SIGTERM", pid);
   }
 
+  /** The time includes a suspend of the machine, as the TTL of a lock does. */
   async killAfter(ms: number): Promise<void> {
-    await sleep(ms, null, { ref: false });
+    await sleepUntil(now() + ms, new AbortController().signal, { ref: false });
     // A member can start another process between the scan and the signal.
     while (this.scan().filter((pid) => this.send("SIGKILL", pid)).length > 0) await sleep(POLL_MS);
   }

@@ -4,9 +4,9 @@
  * Node.js resets ignored signals, raises the soft limit on open files, and restores the settings of
  * the terminal at its exit. `nohup quorate` is detected only in bash and zsh.
  */
-import type { Lock } from "../../client/index.ts";
 import { exitCodeOf, hasAction, SHUTDOWN_SIGNALS } from "../../server/process/signals.ts";
 import { CommandError, EXIT, NOHUP } from "../exit.ts";
+import { type HeldLock, LockGuard, orphanGraceMs } from "./lock-guard.ts";
 import { orphanOrder } from "./orphan-script.ts";
 import { ProcessTree, type TreeMembers } from "./process-tree.ts";
 import { onProgramSignal } from "./program-signals.ts";
@@ -15,21 +15,12 @@ export interface ProgramOptions {
   /** Added to the environment of this process. Undefined values are removed from it. */
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly warn: (text: string) => void;
-  /** The program may run only while this lock is held. */
-  readonly lock?: Lock;
-  /** The TTL of the lock. If it is set, the program does not outlive this process. */
-  readonly ttlMs?: number;
-  /** The time from a stop, or from the loss of the lock, until SIGKILL. */
+  /** The program may run only while this lock is held, so it does not outlive this process. */
+  readonly held?: HeldLock;
+  /** The time from a stop until SIGKILL. By default, a stop by a signal has no limit. */
   readonly graceMs?: number | undefined;
 }
 
-/** Without a lock, the work must end soon. A stop has no limit by default. */
-const LOST_GRACE_MS = 5_000;
-/**
- * The part of the TTL between SIGTERM and SIGKILL if this process is killed. The client gives a
- * lock up when a twentieth is left, so this fits even if the last renewals have failed.
- */
-const ORPHAN_GRACE_SHARE = 1 / 25;
 /** These end the whole work. Other signals are only passed on to the program. */
 const STOP_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set([...SHUTDOWN_SIGNALS, "SIGQUIT"]);
 
@@ -51,13 +42,14 @@ export function splitAtDashes(args: readonly string[], line: readonly string[]) 
  */
 export async function runProgram(
   words: readonly string[],
-  { env, warn, lock, ttlMs, graceMs }: ProgramOptions,
+  { env, warn, held, graceMs }: ProgramOptions,
 ): Promise<number> {
-  lock?.throwIfLost();
-  const orphanGraceMs = Math.min((ttlMs ?? 0) * ORPHAN_GRACE_SHARE, graceMs ?? LOST_GRACE_MS);
-  const leaveOrder = (members: TreeMembers): void =>
-    listener.leaveOrder(orphanOrder(members, orphanGraceMs));
-  const tree = new ProcessTree(warn, ttlMs === undefined ? undefined : leaveOrder);
+  held?.lock.throwIfLost();
+  const leaveOrder =
+    held &&
+    ((members: TreeMembers): void =>
+      listener.leaveOrder(orphanOrder(members, orphanGraceMs(held, graceMs))));
+  const tree = new ProcessTree(warn, leaveOrder);
   let stops = 0;
   const passOn = async (signal: NodeJS.Signals, isForGroup: Promise<boolean>): Promise<void> => {
     if (signal === "SIGHUP" && (NOHUP !== null || hasAction(tree.root, signal, "ignore"))) return;
@@ -75,26 +67,20 @@ export async function runProgram(
     const isForAll = signal === "SIGINT" && number > 1;
     if (number === stops) tree.terminate(isForAll ? undefined : groupSignal);
   };
-  const onLost = (): void => {
-    tree.terminate();
-    void tree.killAfter(graceMs ?? LOST_GRACE_MS);
-  };
   // Handlers are installed before the spawn, so that an early signal cannot orphan the child.
   const listener = onProgramSignal((signal, isForGroup) => void passOn(signal, isForGroup));
-  lock?.signal.addEventListener("abort", onLost);
   const exited = tree.run(NOHUP === null ? words : [NOHUP, ...words], env);
+  const guard = held && new LockGuard(held, tree, graceMs);
   try {
     const [code, signal] = await exited.catch((error) => {
       throw cannotRun(words[0] ?? "", error as NodeJS.ErrnoException);
     });
     // SIGPIPE is the usual end of a program whose output is no longer read.
     if (stops > 0 || (signal !== null && signal !== "SIGPIPE")) await tree.awaitExit();
-    // If this process was stopped, the lock may have expired without its signal aborting yet.
-    lock?.throwIfLost();
+    guard?.throwIfStopped();
     return signal === null ? (code ?? EXIT.failed) : exitCodeOf(signal);
   } finally {
-    if (lock?.signal.aborted) await tree.awaitExit();
-    lock?.signal.removeEventListener("abort", onLost);
+    await guard?.close();
     listener.stop();
   }
 }

@@ -40,8 +40,8 @@ The program gets these variables to guard its writes with (quorate txn --help ha
   QUORATE_LOCK_KEY    the key of the lock; its create_revision is the token
 
 The lock is held until the program exits. After a signal, it is held until the processes that the
-program has started have exited too. If the lock may be lost, or if this command is killed, they
-all get SIGTERM, then SIGKILL.
+program has started have exited too. If the lock cannot be renewed, or if this command is killed,
+they all get SIGTERM, and then SIGKILL before the lock can expire. --grace can delay that SIGKILL.
 
 --wait 0s skips a program only while another host holds the lock. To run a scheduled job on one
 host, hold the lock for longer than the hosts' start times differ, as in the second example.
@@ -76,7 +76,7 @@ export function addLockCommand(program: Command): void {
     )
     .option(
       "--grace <time>",
-      "how long to wait before SIGKILL (default: 5s after a lost lock, no limit after a signal)",
+      "how long to wait before SIGKILL (default: until the lock is about to expire)",
       durationParser({ minMs: 0, maxMs: UNIT_MS.d }),
     );
   withCommonOptions(command)
@@ -153,7 +153,7 @@ export async function lockAndRun(
     const env = { ...environment, ...guard };
     try {
       signal.throwIfAborted();
-      return await runProgram(words, { env, warn, lock, ttlMs: ttl, graceMs: grace });
+      return await runProgram(words, { env, warn, held: { lock, ttlMs: ttl }, graceMs: grace });
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       const text = `${error.message}; check whether the program left partial work`;
