@@ -3,6 +3,7 @@
  * a chunk when that is first required, so a client command does not pay for the server's code.
  */
 import { getAsset, getAssetKeys, getRawAsset } from "node:sea";
+import { readSystemFile } from "../../src/lib/system.nodejs.ts";
 import { codeCacheName, compileChunk } from "./chunk-compiler.ts";
 
 const assets = new Set(getAssetKeys());
@@ -33,4 +34,14 @@ function loadChunk(filename: string): unknown {
   return module.exports;
 }
 
+/** Node.js removes `--node-options=` even after `--`, where it is an argument of a program. */
+function restoreArgumentsAfterDashes(): void {
+  const dashes = process.argv.indexOf("--");
+  if (dashes === -1) return;
+  const typed = readSystemFile("/proc/self/cmdline").split("\0").slice(0, -1);
+  const words = typed.slice(typed.indexOf("--"));
+  if (words[0] === "--") process.argv = [...process.argv.slice(0, dashes), ...words];
+}
+
+restoreArgumentsAfterDashes();
 loadChunk("bin.cjs");

@@ -29,7 +29,15 @@ export async function buildExecutable(
   writeFileSync(join(parts, main), await bundleScript("executable-main.ts"));
   const output = resolve(folder, "quorate");
   const executable = resolve(node);
-  const config = { main, assets, executable, output, disableExperimentalSEAWarning: true };
+  const config = {
+    main,
+    assets,
+    executable,
+    output,
+    disableExperimentalSEAWarning: true,
+    // NODE_OPTIONS belongs to other applications. The executable takes `--node-options=` instead.
+    execArgvExtension: "cli",
+  };
   writeFileSync(join(parts, "sea.json"), JSON.stringify(config));
   runNode(parts, ["--build-sea", "sea.json"]);
   rmSync(parts, { recursive: true });

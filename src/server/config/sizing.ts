@@ -10,7 +10,7 @@ import {
   QUOTA_BYTES_MIN,
   DEFAULT_QUOTA_RATIO,
 } from "./memory.ts";
-import { machineMemoryBytes } from "../process/heap-limit.ts";
+import { isSingleExecutable, machineMemoryBytes } from "../process/heap-limit.ts";
 import type { SnapshotLimits } from "../../core/driver/snapshots.ts";
 import type { Retention } from "../../core/kv/mvcc/retention.ts";
 import type { RaftOptions } from "../../core/raft/options.ts";
@@ -118,8 +118,9 @@ export function memoryShortage(dataBytes: number): string | null {
 }
 
 function memoryRemedy(neededBytes: number): string {
+  const setting = isSingleExecutable() ? "--node-options" : "NODE_OPTIONS";
   return neededBytes <= machineMemoryBytes()
-    ? `raise the heap limit: NODE_OPTIONS=--max-old-space-size=${Math.ceil(neededBytes / MIB)}`
+    ? `raise the heap limit: ${setting}=--max-old-space-size=${Math.ceil(neededBytes / MIB)}`
     : "give the machine or container more memory";
 }
 

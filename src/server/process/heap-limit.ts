@@ -111,12 +111,36 @@ export function reexecEnvironment(launch: LaunchContext): LaunchContext["env"] |
 function withFittingHeap({ execArgv, env, machineBytes }: LaunchContext): LaunchContext["env"] {
   const options = env["NODE_OPTIONS"] ?? "";
   if ([options, ...execArgv].some((text) => HEAP_OPTION.test(text))) return env;
-  // The single executable takes options of Node.js only from the environment.
   const limit = `--max-old-space-size=${Math.floor(machineBytes / MIB)}`;
   const share = Math.min(machineBytes / LARGE_MACHINE_BYTES, 1);
   const young = `--max-semi-space-size=${Math.ceil(share * SEMI_SPACE_MIB)}`;
   // Later options win.
   return { ...env, NODE_OPTIONS: [young, options, limit].filter(Boolean).join(" ") };
+}
+
+type Reexec = Pick<LaunchContext, "args" | "env">;
+
+function scriptReexec(launch: LaunchContext, script: string): Reexec | null {
+  const env = reexecEnvironment(launch);
+  return env && { args: [...launch.execArgv, script, ...launch.args], env };
+}
+
+/** The single executable ignores NODE_OPTIONS, and takes the same text from an argument. */
+function executableReexec(launch: LaunchContext): Reexec | null {
+  const { NODE_OPTIONS: _, ...others } = launch.env;
+  const wanted = reexecEnvironment({ ...launch, env: others });
+  if (wanted === null) return null;
+  const { NODE_OPTIONS: heap = "", ...settings } = wanted;
+  const given = launch.execArgv.map((option) => `"${option.replace(/["\\]/g, "\\$&")}"`);
+  const flag = `--node-options=${[heap, ...given].join(" ").trim()}`;
+  // The flag comes late, so that `pgrep -f` still finds the command as it was typed.
+  const dashes = launch.args.indexOf("--");
+  const args = launch.args.toSpliced(dashes === -1 ? launch.args.length : dashes, 0, flag);
+  return { args, env: { ...launch.env, ...settings } };
+}
+
+export function isSingleExecutable(): boolean {
+  return process.getBuiltinModule("node:sea").isSea();
 }
 
 /**
@@ -134,14 +158,14 @@ export function ensureHeapLimit(beforeExec: () => void): void {
     process.argv.length -= REEXEC_MARKER.length;
     return;
   }
-  const env = reexecEnvironment({ ...launch, machineBytes: machineMemoryBytes() });
-  if (env === null) return;
-  const program = process.getBuiltinModule("node:sea").isSea() ? [] : [...execArgv, script];
+  const context = { ...launch, machineBytes: machineMemoryBytes() };
+  const next = isSingleExecutable() ? executableReexec(context) : scriptReexec(context, script);
+  if (next === null) return;
   beforeExec();
   try {
     // Node.js 22 aborts if `execve` fails, as it does after an upgrade has removed the file.
     accessSync(execPath, constants.X_OK);
-    process.execve(execPath, [argv0, ...program, ...args, ...REEXEC_MARKER], env);
+    process.execve(execPath, [argv0, ...next.args, ...REEXEC_MARKER], next.env);
   } catch {
     // The platform or the permission model of Node.js forbids it.
   }

@@ -1,5 +1,5 @@
 /** Prepares the process when it is imported. Every entry point does that before anything else. */
-import { ensureHeapLimit } from "./heap-limit.ts";
+import { ensureHeapLimit, isSingleExecutable } from "./heap-limit.ts";
 import { exitCodeOf, hasAction } from "./signals.ts";
 
 /** The kernel drops a signal that the first process of a container does not handle. */
@@ -18,7 +18,8 @@ for (const name of DROPPED_STOPS) {
 /** Without a listener, SIGUSR1 makes Node.js open its debugger. It may have done so already. */
 function refuseDebugger(): void {
   process.on("SIGUSR1", () => {});
-  const options = [...process.execArgv, process.env["NODE_OPTIONS"]].join(" ");
+  const variable = isSingleExecutable() ? "" : process.env["NODE_OPTIONS"];
+  const options = [...process.execArgv, variable].join(" ");
   if (!process.features.inspector || /--inspect(?!-port)/.test(options)) return;
   const inspector = process.getBuiltinModule("node:inspector");
   if (inspector.url() !== undefined) inspector.close();
