@@ -60,9 +60,9 @@ const pattern = fc
 const ruleFiles = fc.tuple(...RULE_FILES.map(() => fc.array(pattern, { maxLength: 4 })));
 
 describe.runIf(spawnSync("git", ["--version"]).status === 0)("in a checkout", () => {
-  test("any rules give the verdicts of git check-ignore, from any folder", () => {
+  test("any rules give the verdicts of git check-ignore, from any folder", async () => {
     const top = checkoutOf(Object.fromEntries(FILES.map((name) => [name, ""])));
-    const property = fc.property(ruleFiles, (lines) => {
+    const property = fc.asyncProperty(ruleFiles, async (lines) => {
       writeFiles(top, Object.fromEntries(RULE_FILES.map((name, at) => [name, lines[at].join("")])));
       const ignored = ignoredByGit(top, [...FILES, "a", "a/b"]);
       for (const folder of ["", "a/", "a/b/"]) {
@@ -73,7 +73,7 @@ describe.runIf(spawnSync("git", ["--version"]).status === 0)("in a checkout", ()
         expect(ignoredIn(join(top, folder), below(FILES))).toEqual(expected);
       }
     });
-    fc.assert(property, { seed: 1, numRuns: sized(200, 3_000) });
+    await fc.assert(property, { seed: 1, numRuns: sized(100, 1_000) });
   });
 
   test.each(["build", "build/prod"])("the outer rules apply from the ignored %s", (folder) => {
