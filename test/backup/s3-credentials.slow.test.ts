@@ -1,5 +1,5 @@
 /** Which credentials sign the requests to S3, and when they are fetched. */
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { until } from "../support/until.ts";
 import { EMPTY_LIST, serve, stubAwsEnvironment } from "./s3-mock.ts";
@@ -21,12 +21,13 @@ beforeEach(() => {
 });
 
 /** Returns a function that lists the bucket, and resolves to the key id and the region it used. */
-async function bucket() {
+async function bucket(refusals: Record<string, string> = {}) {
   let used;
   const { target } = await serve(({ headers }, response) => {
     const [, id, region] = /Credential=(\w+)\/\d+\/([^/]+)/.exec(headers.authorization);
     used = { id, region };
-    response.end(EMPTY_LIST);
+    if (refusals[id] === undefined) response.end(EMPTY_LIST);
+    else response.writeHead(400).end(`<Error><Code>${refusals[id]}</Code></Error>`);
   });
   return () => target.list().then(() => used);
 }
@@ -53,8 +54,44 @@ test("keys in the environment take precedence over AWS_PROFILE, whose region app
   const list = await bucket();
   expect(await list()).toEqual({ id: "id", region: "eu-west-1" });
   vi.stubEnv("AWS_ACCESS_KEY_ID", undefined);
-  expect(await list()).toEqual({ id: "own", region: "eu-west-1" });
+  expect(await (await bucket())()).toEqual({ id: "own", region: "eu-west-1" });
   expect(warn).not.toHaveBeenCalled();
+});
+
+test.for([
+  [undefined, "second"],
+  ["first", "first"],
+])("beside AWS_DEFAULT_PROFILE, AWS_PROFILE=%s selects the profile %s", async ([given, id]) => {
+  const profiles = ["default", "first", "second"].map(
+    (name) => `[${name}]\naws_access_key_id=${name}\naws_secret_access_key=s\nregion=${name}\n`,
+  );
+  writeFileSync(credentialsFile, profiles.join(""));
+  vi.stubEnv("AWS_ACCESS_KEY_ID", undefined);
+  vi.stubEnv("AWS_PROFILE", given);
+  vi.stubEnv("AWS_DEFAULT_PROFILE", "second");
+  expect(await (await bucket())()).toEqual({ id, region: id });
+});
+
+test("a credential_process runs once, and again after its keys were refused", async () => {
+  const [script, runs] = [`${credentialsFile}.sh`, `${credentialsFile}.runs`];
+  const keys = `{"Version":1,"AccessKeyId":"key%d","SecretAccessKey":"s"}`;
+  writeFileSync(script, `echo >>${runs}; printf '${keys}' $(wc -l <${runs})`);
+  writeFileSync(`${credentialsFile}.config`, `[default]\ncredential_process = sh ${script}\n`);
+  vi.stubEnv("AWS_ACCESS_KEY_ID", undefined);
+  const refusals = {};
+  const list = await bucket(refusals);
+  await Promise.all([list(), list(), list()]);
+  await list();
+  expect(readFileSync(runs)).toHaveLength(1);
+  refusals["key1"] = "InvalidAccessKeyId";
+  await expect(list()).rejects.toMatchObject({ name: "InvalidAccessKeyId" });
+  expect((await list()).id).toBe("key2");
+});
+
+test("credentials that the server calls expired early are fetched again at once", async () => {
+  await containerRole();
+  const list = await bucket({ key1: "ExpiredToken" });
+  expect((await list()).id).toBe("key2");
 });
 
 test("temporary credentials are fetched once, and again before they expire", async () => {
@@ -68,7 +105,8 @@ test("temporary credentials are fetched once, and again before they expire", asy
 });
 
 test("while their source is down, credentials are used until they expire", async () => {
-  const [role, list] = [await containerRole(), await bucket()];
+  const refusals = {};
+  const [role, list] = [await containerRole(), await bucket(refusals)];
   await list();
   role.isDown = true;
   // In the last minute, an operation waits for the attempt to renew them.
@@ -81,5 +119,8 @@ test("while their source is down, credentials are used until they expire", async
 
   role.isDown = false;
   vi.advanceTimersByTime(MINUTE);
+  refusals["key1"] = "ExpiredToken";
+  // The SDK may still be backing off.
+  await list().catch(() => {});
   expect((await list()).id).toBe(`key${fetches + 1}`);
 });

@@ -16,6 +16,8 @@ export interface S3Connection {
     readonly httpAgent: http.Agent;
     readonly httpsAgent: https.Agent;
   };
+  /** Changes whenever the configuration file or the credentials file does. */
+  readonly profiles: string;
   /** The server that the profile names, or null. */
   readonly profileEndpoint: string | null;
   /** Whether the servers that the profile and the environment name must not be used. */
@@ -59,6 +61,7 @@ export async function s3ConnectionOf(
       httpAgent: withTimeout(new http.Agent(options), idleTimeoutMs),
       httpsAgent: withTimeout(new https.Agent(options), idleTimeoutMs),
     },
+    profiles: JSON.stringify(sections),
     profileEndpoint:
       endpoint && !ignoresConfiguredEndpoints ? endpointOf(endpoint, "the AWS profile") : null,
     ignoresConfiguredEndpoints,

@@ -13,20 +13,41 @@ const PROVIDER_CONFIG = {
   ignoreCache: true,
 };
 
-export class S3Credentials {
-  #last: { readonly provider: Provider; readonly expiresAt: number } | null = null;
+/** The errors by which a server refuses the credentials themselves. */
+const REFUSALS: ReadonlySet<string> = new Set([
+  "ExpiredToken",
+  "InvalidAccessKeyId",
+  "InvalidToken",
+  "InvalidTokenId",
+  "SignatureDoesNotMatch",
+  "TokenRefreshRequired",
+]);
 
-  /**
-   * A provider renews temporary credentials, and keeps them if their source is down. Credentials
-   * without an expiry get a new provider each time, because their file may be replaced.
-   */
-  async current(config: S3ClientConfig): ReturnType<Provider> {
-    const provider =
-      this.#last !== null && this.#last.expiresAt > Date.now()
-        ? this.#last.provider
-        : new S3Client({ ...config, ...PROVIDER_CONFIG }).config.credentials;
-    const credentials = await provider();
-    this.#last = { provider, expiresAt: credentials.expiration?.getTime() ?? 0 };
-    return credentials;
+/**
+ * The SDK's provider caches credentials, and renews temporary ones. It never fetches those without
+ * an expiry again, so it is replaced when their files change, or when the server refuses them.
+ */
+export class S3Credentials {
+  #last: { readonly provider: Provider; readonly profiles: string } | null = null;
+
+  /** For `profiles`, see `S3Connection`. */
+  providerFor(config: S3ClientConfig, profiles: string): Provider {
+    if (this.#last?.profiles !== profiles) {
+      const provider = new S3Client({ ...config, ...PROVIDER_CONFIG }).config.credentials;
+      this.#last = { provider, profiles };
+    }
+    return this.#last.provider;
+  }
+
+  /** Notices the requests of `client` that fail although the SDK has retried them. */
+  watch(client: S3Client): void {
+    client.middlewareStack.add(
+      (next) => (args) =>
+        next(args).catch((error: Error) => {
+          if (REFUSALS.has(error.name)) this.#last = null;
+          throw error;
+        }),
+      { step: "initialize" },
+    );
   }
 }

@@ -41,6 +41,8 @@ export function s3SettingsOf(text: string): S3Settings {
   };
   // Disables the SDK's fallback to the EC2 metadata service, which would hide missing credentials.
   env["AWS_EC2_METADATA_DISABLED"] ||= "true";
+  // The SDK knows only one of the two variables that AWS's command line reads.
+  if (env["AWS_DEFAULT_PROFILE"]) env["AWS_PROFILE"] ||= env["AWS_DEFAULT_PROFILE"];
   if (!hasCredentials()) {
     throw new OperatorError(
       `${text} needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a credentials file, or ` +
