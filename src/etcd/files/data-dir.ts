@@ -17,6 +17,7 @@ import { type LogSummary, summarize } from "./log-summary.ts";
 import { decodeRaftSnapshot, type EtcdMember, type RaftSnapshot } from "./member-records.ts";
 import { MembershipLog } from "./membership.ts";
 import { UnsupportedError } from "./limit-violations.ts";
+import { V2Log } from "./v2-keys.ts";
 import { walRecords } from "./wal.ts";
 
 export interface EtcdPaths {
@@ -65,11 +66,13 @@ export function* readCluster(paths: EtcdPaths, database: EtcdDatabase): Steps<Et
     bolt: database.bolt,
     readSnapshot: ({ term, index }) => readSnapFile(paths, term, index),
   });
-  const records = membership.collect(walRecords(opened(paths.wal, files)));
+  const v2Log = new V2Log();
+  const records = v2Log.collect(membership.collect(walRecords(opened(paths.wal, files))));
   const log = yield* summarize(records, database.bolt);
   const [clusterId, memberId] = [BigInt(log.clusterId), BigInt(log.memberId)];
   const end = Math.max(log.last.index, log.applied);
-  const hasV2Keys = log.hasV2Writes || membership.snapshotAt(end)?.hasV2Keys === true;
+  const snapshot = membership.snapshotAt(end);
+  const hasV2Keys = v2Log.hasKeysAfter(snapshot?.index ?? 0, snapshot?.v2Keys ?? []);
   return { clusterId, memberId, ...membership.at(end), log, hasV2Keys };
 }
 

@@ -8,6 +8,7 @@ import { ByteReader, MalformedError } from "../../lib/bytes.ts";
 import type { BoltReader } from "./bolt-reader.ts";
 import type { Steps } from "./key-scan.ts";
 import { DecodedMessage } from "./protobuf.ts";
+import { V2_FIELD } from "./v2-keys.ts";
 import { Entry, type WalRecord } from "./wal.ts";
 
 interface Position {
@@ -32,11 +33,8 @@ export interface LogSummary extends Omit<Extract<WalRecord, { type: "ids" }>, "t
   readonly pending: readonly PendingRequest[];
   /** False if entries after `applied` are missing, as etcd crashed while installing a snapshot. */
   readonly isComplete: boolean;
-  readonly hasV2Writes: boolean;
 }
 
-/** The field of etcdserverpb.InternalRaftRequest with a request of the v2 API. */
-const V2 = 2;
 /** Request fields that change no data: id, header, reads, sign-ins, member versions and URLs. */
 const WITHOUT_DATA = new Set([
   1, 3, 100, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 1301, 1302, 9900,
@@ -50,14 +48,13 @@ export function* summarize(
   const stored = bolt.get("meta", "consistent_index");
   const log = new Log(stored === null ? 0 : new ByteReader(stored).u64());
   let ids = null;
-  let [term, hasV2Writes] = [0, false];
+  let term = 0;
   for (const record of records) {
     if (record.type === "ids") ids = record;
     if (record.type === "state") term = record.term;
     if (record.type === "snapshot") log.addSnapshot(record);
     if (record.type !== "entry") continue;
     const request = record.kind === Entry.request ? new DecodedMessage(record.data) : null;
-    hasV2Writes ||= request !== null && isV2Write(request);
     log.append(record, request !== null && changesData(request) ? record.data : null);
     yield record.data.length;
   }
@@ -71,7 +68,6 @@ export function* summarize(
     applied,
     pending,
     isComplete,
-    hasV2Writes,
   };
 }
 
@@ -121,12 +117,5 @@ class Log {
 }
 
 function changesData({ present }: DecodedMessage): boolean {
-  return !present.includes(V2) && present.some((field) => !WITHOUT_DATA.has(field));
-}
-
-/** A v2 request is either the whole entry or one of its fields. Client keys are below /1. */
-function isV2Write(request: DecodedMessage): boolean {
-  if (!request.present.includes(V2)) return false;
-  const v2 = /^[A-Z]*$/.test(request.string(V2)) ? request : request.message(V2);
-  return ["PUT", "POST"].includes(v2.string(2)) && v2.string(3).startsWith("/1/");
+  return !present.includes(V2_FIELD) && present.some((field) => !WITHOUT_DATA.has(field));
 }

@@ -3,6 +3,7 @@ import { z } from "zod";
 import { MalformedError } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/crc32c.ts";
 import { DecodedMessage } from "./protobuf.ts";
+import { v2RequestIn } from "./v2-keys.ts";
 import { type ConfState, decodeConfState, Entry } from "./wal.ts";
 import { jsonOrNull } from "../../lib/json.nodejs.ts";
 
@@ -27,13 +28,14 @@ export interface RaftSnapshot extends ConfState {
   /** From the v2 store. Their `isLearner` can differ from the role in Raft. */
   readonly members: readonly EtcdMember[];
   readonly removed: readonly bigint[];
-  readonly hasV2Keys: boolean;
+  /** The paths of the keys that clients have in the v2 store. */
+  readonly v2Keys: readonly string[];
 }
 
 /** raftpb.ConfChangeType. */
 const ChangeType = { addVoter: 0, remove: 1, update: 2, addLearner: 3 } as const;
 /** Fields of etcdserverpb.InternalRaftRequest. */
-const Request = { v2: 2, publish: 1301 } as const;
+const Request = { publish: 1301 } as const;
 const ATTRIBUTES_PATH = /^\/0\/members\/([0-9a-f]{1,16})\/attributes$/;
 
 const urls = z
@@ -61,7 +63,7 @@ const v2StoreJson = z.object({
   Root: z.object({
     Children: z.object({
       0: v2Node.optional(),
-      1: z.object({ Children: z.looseObject({}).nullable() }).optional(),
+      1: v2Node.optional(),
     }),
   }),
 });
@@ -93,9 +95,8 @@ function decodePublish(request: DecodedMessage): MemberChange | null {
     const [name, clientUrls] = [textOf(attributes.bytes(1)), attributes.allBytes(2).map(textOf)];
     return { type: "publish", id: BigInt(body.uint64(1)), name, clientUrls };
   }
-  if (!request.present.includes(Request.v2)) return null;
-  // A v2 request is either the whole entry, with its method in this field, or the field itself.
-  const v2 = /^[A-Z]*$/.test(request.string(Request.v2)) ? request : request.message(Request.v2);
+  const v2 = v2RequestIn(request);
+  if (v2 === null) return null;
   const hex = ATTRIBUTES_PATH.exec(v2.string(3))?.[1];
   if (v2.string(2) !== "PUT" || hex === undefined) return null;
   const { id, name, clientUrls } = decodeMember(parseId(hex), textOf(v2.bytes(4)));
@@ -120,8 +121,15 @@ export function decodeRaftSnapshot(file: Uint8Array): RaftSnapshot {
     ...decodeConfState(snapshot.message(2).message(1)),
     members,
     removed: children("removed_members").map(([hex]) => parseId(hex)),
-    hasV2Keys: Object.keys(store?.[1]?.Children ?? {}).length > 0,
+    v2Keys: pathsBelow("/1", store?.[1]?.Children ?? {}),
   };
+}
+
+/** A key has no `Children`, unlike an empty folder. */
+function pathsBelow(folder: string, children: NonNullable<V2Node["Children"]>): string[] {
+  return Object.entries(children).flatMap(([name, { Children: below }]) =>
+    below === null ? `${folder}/${name}` : pathsBelow(`${folder}/${name}`, below),
+  );
 }
 
 /** Missing fields are empty. Throws MalformedError. */

@@ -62,9 +62,10 @@ export class MembershipLog {
   }
 
   /** The newest snapshot up to this index, or null if there is none or its file is missing. */
-  snapshotAt(index: number): RaftSnapshot | null {
+  snapshotAt(index: number): (RaftSnapshot & { readonly index: number }) | null {
     const record = this.#snapshotRecordAt(index);
-    return record.index === 0 ? null : this.#sources.readSnapshot(record);
+    const snapshot = record.index === 0 ? null : this.#sources.readSnapshot(record);
+    return snapshot && { ...snapshot, index: record.index };
   }
 
   /** The members after the entry at this index, which must not precede the database's index. */

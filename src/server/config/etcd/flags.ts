@@ -221,7 +221,7 @@ const table = {
   "v2-deprecation": mapped(
     "text",
     null,
-    "With write-only-drop-data, a swap leaves out the keys of the v2 API.",
+    "With write-only-skip-check, write-only-drop-data or gone, a swap leaves out v2 keys.",
   ),
   proxy: refused("text", "The v2 proxy is not supported.", (mode) => mode !== "off"),
   "proxy-failure-wait": accepted("number", NO_PROXY),

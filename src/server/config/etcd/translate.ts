@@ -29,6 +29,8 @@ const MEMBER_DATA = [
   "member/snap/db",
   "member/etcd/snap/db",
 ];
+/** The values of --v2-deprecation with which etcd starts although it has keys of the v2 API. */
+const STAGES_WITHOUT_V2_KEYS = ["write-only-skip-check", "write-only-drop-data", "gone"];
 
 export interface TranslationResult {
   readonly config: Config;
@@ -71,7 +73,7 @@ export function translate(input: EtcdInput, env: Environment): TranslationResult
     servesHttpApis: to.get("enable-grpc-gateway")?.text !== "false",
     walDir: walDir === undefined ? null : resolve(walDir),
     forcesNewCluster: to.isOn("force-new-cluster") && !to.isFirstStart,
-    dropsV2Keys: to.get("v2-deprecation")?.text === "write-only-drop-data",
+    dropsV2Keys: STAGES_WITHOUT_V2_KEYS.includes(to.get("v2-deprecation")?.text ?? ""),
   };
   // The Docker image sets these two variables for `quorate serve`, so they get no warning.
   const shadowed = settingKeys.filter((key) => key !== "dataDir" && key !== "clientListen");

@@ -114,6 +114,8 @@ test.each([
   ["--auth-token-ttl=60 --self-signed-cert-validity=2", { authTokenTtl: 60, autoTlsDays: 730 }],
   ["--v2-deprecation=write-only", { dropsV2Keys: false }],
   ["--v2-deprecation=write-only-drop-data", { dropsV2Keys: true }],
+  ["--v2-deprecation=write-only-skip-check", { dropsV2Keys: true }],
+  ["--v2-deprecation=gone", { dropsV2Keys: true }],
   ["--proxy=off --enable-v2=false --bcrypt-cost=10 --enable-grpc-gateway", { name: "default" }],
   [
     `${TLS} --listen-client-urls=https://10.0.0.1:1,unix://s:0,http://127.0.0.1:1 ` +
