@@ -68,8 +68,12 @@ export function auditActionsOf(
       return result?.ok === false ? actions.map(asUnchanged) : actions;
     }
     case "grant":
-    case "revoke":
-      return [{ action: command.type, lease: command.id }];
+      return [{ action: "grant", lease: command.id }];
+    case "revoke": {
+      const action = { action: "revoke", lease: command.id };
+      if (result === null) return [action];
+      return [{ ...action, hasChanged: result.ok && result.deleted > 0 }];
+    }
     case "compact":
       return [{ action: "compact", about: String(command.revision) }];
     case "auth":

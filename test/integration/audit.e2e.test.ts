@@ -102,6 +102,11 @@ test("the line of a write says whether it changed anything, and at which revisio
   for (const id of ["first", "first", "second"])
     await send("DELETE", "/v1/kv/burst/0", null, { "idempotency-key": id });
   await send("PUT", "/v1/kv/burst/1?version=0", { value: "" });
+  for (const keys of [["leased"], []]) {
+    const { ID: lease } = (await send("POST", "/v3/lease/grant", { TTL: 600 })).body;
+    for (const key of keys) await send("POST", "/v3/kv/put", { key: btoa(key), lease });
+    await send("POST", "/v3/lease/revoke", { ID: lease });
+  }
   const success = [
     { delete: { key: "missing" } },
     { increment: { key: "count" } },
@@ -127,6 +132,11 @@ test("the line of a write says whether it changed anything, and at which revisio
     ["delete", "burst/0", true, true],
     ["delete", "burst/0", false, undefined],
     ["put", "burst/1", false, undefined],
+    ["grant", undefined, undefined, undefined],
+    ["put", "leased", true, undefined],
+    ["revoke", undefined, true, undefined],
+    ["grant", undefined, undefined, undefined],
+    ["revoke", undefined, false, undefined],
     ["delete", "missing", false, undefined],
     ["increment", "count", true, undefined],
     ["delete", "burst/", true, undefined],
