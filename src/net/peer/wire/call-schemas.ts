@@ -221,7 +221,7 @@ const configuration = mapped(wire.sharedBytes, encodeConfiguration, decodeConfig
 
 export const originReply = tuple(
   variants({
-    /** The replying node has no data either. `usesBackups`: it would not start empty unchecked. */
+    /** The replying node has no data either. `usesBackups`: it has yet to check its backups. */
     empty: fields({ usesBackups: bool }),
     /** The caller is a member of `cluster`. `isCallerNew`: it is not known to have run in it. */
     member: fields({ cluster: plainName, isCallerNew: bool }),
