@@ -130,7 +130,7 @@ export async function resolveIdentity(
     ...options,
     onWaiting: (what) => void (gate.waitsFor = what),
     usesBackups: usesBackups(config),
-    startFromBackups: () => startFromBackups(stored, options),
+    startFromBackups: (mayRestore) => startFromBackups(stored, { ...options, mayRestore }),
   });
   gate.waitsFor = null;
   return { self: new LocalIdentity(identity, config.peerUrl), isConfirmed };

@@ -6,6 +6,7 @@ import type { BackupContent, ReadBackupOptions } from "../backup/reading/backup-
 import { identitiesOf } from "../backup/reading/decryption.ts";
 import { findTimeline, timelinesIn } from "../backup/reading/select-timeline.ts";
 import { describeTimeline, headsOf, type Timeline } from "../backup/layout/timelines.ts";
+import { isSameLocation } from "../backup/targets/open-target.ts";
 import type { Member } from "../core/raft/types.ts";
 import { IDENTITY_FILE, type NodeIdentity, readIdentity } from "../core/driver/identity.ts";
 import type { Disk } from "../core/storage/disk.ts";
@@ -48,13 +49,13 @@ function isIgnored(cluster: string, { ignoreBackups }: Config): boolean {
 }
 
 /**
- * Resolves to the identity of the restored node, or to `empty` if there is nothing to restore.
- * Rejects with OperatorError if the new cluster would lack data that `--backup-to` has.
+ * Resolves to the identity of the restored node, or to null if there is nothing to restore.
+ * Rejects with OperatorError if the new cluster would lack data that the settings name.
  */
 export async function startFromBackups(
   empty: NodeIdentity,
-  options: Options,
-): Promise<NodeIdentity> {
+  options: Options & { readonly mayRestore: boolean },
+): Promise<NodeIdentity | null> {
   const { config, gate, log } = options;
   const { restoreFrom, restoreTo, backupTo } = config;
   // All steps must see the same files, and a listing can take long.
@@ -68,13 +69,19 @@ export async function startFromBackups(
   const existing = isChecked ? await untilReadable(() => list(backupTo), options) : [];
   if (restoreFrom === null) {
     checkNothingIsLeft(existing, config);
-    return empty;
+    return null;
   }
-  const isOwnLocation = restoreFrom === backupTo;
+  const isOwnLocation = backupTo !== null && (await isSameLocation(restoreFrom, backupTo));
   const mayBeFirst = isOwnLocation && (restoreTo ?? "latest") === "latest";
   if (mayBeFirst && (await list(restoreFrom)).length === 0) {
     log.warn(`--restore-from ${restoreFrom} has no backup yet: starting an empty cluster`);
-    return empty;
+    return null;
+  }
+  if (!options.mayRestore) {
+    throw new OperatorError(
+      `${describeEmpty(config)}, but only the first of them by name can restore ${restoreFrom}: ` +
+        "give every member the same --restore-from",
+    );
   }
   gate.waitsFor = "the restore of a backup";
   log.info(`${describeEmpty(config)}: restoring from ${restoreFrom}`);
@@ -135,7 +142,7 @@ function checkNothingIsLeft(
   const advice =
     config.restoreFrom === null
       ? `If that cluster still runs: ${REJOIN_ADVICE}. If it is lost, set --restore-from to ` +
-        "this location, or run quorate restore"
+        "this location on every member, or run quorate restore"
       : "The restore would leave out that data. For the latest state, set --restore-from to this " +
         "location, without --restore-to";
   throw new OperatorError(

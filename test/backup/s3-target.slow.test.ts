@@ -9,7 +9,7 @@ import { buffer } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { rootCertificates } from "node:tls";
 import { beforeEach, expect, test, vi } from "vitest";
-import { openBackupTarget } from "../../src/backup/targets/open-target.ts";
+import { isSameLocation, openBackupTarget } from "../../src/backup/targets/open-target.ts";
 import { s3ConnectionOf } from "../../src/backup/targets/s3-connection.ts";
 import { openS3 } from "../../src/backup/targets/s3-target.ts";
 import { type BackupTarget, backupName } from "../../src/backup/targets/target.ts";
@@ -414,4 +414,13 @@ test("a node's backups resolve the endpoint through its resolver", async () => {
   const backupTo = "s3://bucket/kv?endpoint=http://localhost:1";
   const target = await openBackupTarget({ backupTo, backupRecipient: [] }, refusingLookup);
   await expect(target.list()).rejects.toThrow("asked for localhost");
+});
+
+test.for([
+  ["s3://bucket/shop/?endpoint=http://127.0.0.1:1", true],
+  ["s3://bucket/shop?endpoint=http://127.0.0.1:1/", true],
+  ["s3://bucket/shops?endpoint=http://127.0.0.1:1", false],
+  ["s3://bucket/shop?endpoint=http://127.0.0.1:2", false],
+] as const)("%s is the location of the shop: %s", async ([other, isSame]) => {
+  expect(await isSameLocation("s3://bucket/shop?endpoint=http://127.0.0.1:1", other)).toBe(isSame);
 });

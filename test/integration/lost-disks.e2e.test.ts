@@ -120,6 +120,72 @@ test.each(["up", "down"])(
   },
 );
 
+const EXISTING = { "initial-cluster-state": "existing" };
+
+test.each([
+  [["n1"], "without backups"],
+  [["n1", "n2"], "without backups"],
+  [["n2", "n3"], "with backups"],
+])("founders start after %j were restarted early by a script, %s", async (early, backups) => {
+  const { cluster, settings } = await create(3, backups === "with backups");
+  const isEarly = ({ name }) => early.includes(name);
+  for (const member of cluster.members.filter(isEarly)) {
+    await member.start(settings).waitForLog(/^waiting for the other members/);
+    await member.kill();
+  }
+  for (const member of cluster.members)
+    member.start({ ...settings, ...(isEarly(member) && EXISTING) });
+  await cluster.ready();
+  await put(cluster.members[0], "key", "precious");
+  for (const member of cluster.members) expect(await get(member, "key")).toBe("precious");
+});
+
+test("a lone founder that a script restarts during its check of the backups starts", async () => {
+  const { cluster, folder, settings } = await create(1, true);
+  const [n1] = cluster.members;
+  writeFileSync(folder, "a file where the folder belongs");
+  await n1.start(settings).waitForLog(/--ignore-backups all/);
+  await n1.kill();
+  rmSync(folder);
+  n1.start({ ...settings, ...EXISTING });
+  await cluster.ready();
+});
+
+test.each([
+  ["the last has backups", ["none", "none", "shared"]],
+  ["the first ignores all backups", ["ignoring", "shared", "shared"]],
+  ["the first has another location", ["own", "shared", "none"]],
+])("founders of which %s start empty only on their first day", async (_, kinds) => {
+  const { cluster, folder, settings } = await create(3, true);
+  const own = `${folder}.own`;
+  const byKind = {
+    none: {},
+    shared: settings,
+    ignoring: { ...settings, "ignore-backups": "all" },
+    own: { ...settings, "backup-to": own },
+  };
+  const startAll = (more = {}) =>
+    cluster.members.map((member, at) => member.start({ ...byKind[kinds[at]], ...more }));
+  startAll();
+  await cluster.ready();
+  await put(cluster.members[0], "key", "precious");
+  await untilArchived(folder, cluster.members[0]);
+  await Promise.all(cluster.members.map(lose));
+  rmSync(own, { recursive: true, force: true });
+
+  const keeper = cluster.members[kinds.indexOf("shared")];
+  await startAll()[kinds.indexOf("shared")].exited;
+  expect(keeper.process.messages("fatal").join()).toContain("has backups of cluster");
+  await keeper.start({ ...settings, "restore-from": folder }).exited;
+  expect(keeper.process.messages("fatal").join()).toContain("give every member the same");
+  for (const member of cluster.members) expect(await member.isReady()).toBe(false);
+
+  await Promise.all(cluster.members.map((member) => member.kill()));
+  startAll({ "restore-from": folder });
+  await cluster.ready();
+  expect(await get(keeper, "key")).toBe("precious");
+});
+
 /** Returns a grown cluster whose first node has founded a second one, with a key of its own. */
 async function split() {
   const { cluster } = await create(1);
@@ -157,6 +223,25 @@ test("a lone founder that was called stays closed after a restart, and can rejoi
   renameSync(n1.dataDir, `${n1.dataDir}.aside`);
   for (const member of others) member.start();
   n1.start({ join: others[0].url }, ["initial-cluster"]);
+  await cluster.ready();
+  expect(await get(n1, "key")).toBe("precious");
+});
+
+test("in a cluster of two, a lone founder rejoins after a recovery, as it advises", async () => {
+  const { cluster } = await create(1);
+  const [n1] = cluster.members;
+  n1.start();
+  await cluster.ready();
+  const n2 = await cluster.createJoiner("n2");
+  n2.start();
+  await until("both are voters", async () => (await n2.status())?.voters.length === 2);
+  await put(n2, "key", "precious");
+  await lose(n1);
+  await n1.start().waitForLog(/only one other voter.* quorate recover/);
+  await Promise.all([lose(n1), n2.kill()]);
+  await recover(n2);
+  n2.start({}, ["join"]);
+  n1.start({ join: n2.url }, ["initial-cluster"]);
   await cluster.ready();
   expect(await get(n1, "key")).toBe("precious");
 });

@@ -30,6 +30,12 @@ export async function openTarget(text: string, lookup?: LookupFunction): Promise
   return new (await import("./folder-target.ts")).FolderTarget(text);
 }
 
+/** Whether both name one place, however they are spelled. Rejects with OperatorError. */
+export async function isSameLocation(one: string, other: string): Promise<boolean> {
+  const [first, second] = await Promise.all([openTarget(one), openTarget(other)]);
+  return first.text === second.text && first.query === second.query;
+}
+
 export function isS3(text: string): boolean {
   return text.startsWith("s3://");
 }

@@ -18,8 +18,12 @@ export interface FoundingInput {
   /** The founding id that follows from this node's settings. */
   readonly cluster: string;
   readonly founders: readonly NodeId[];
-  /** Whether the settings ask for a restore, or for a check of the backups. */
+  /** Whether the settings of this founder, or of one that it has met, ask for backups. */
   readonly usesBackups: boolean;
+  /** Whether this founder has yet to restore or check its own backups. */
+  readonly hasUncheckedBackups: boolean;
+  /** Whether the founder was started again with `--initial-cluster-state existing`. */
+  readonly prefersJoining: boolean;
   /** The replies of the current round. */
   readonly replies: ReadonlyMap<NodeId, OriginReply>;
 }
@@ -27,44 +31,65 @@ export interface FoundingInput {
 export type FoundingDecision =
   /** Continue with the usual first start: see first-start.ts. */
   | { readonly action: "found" }
-  /** All founders are empty, and this one restores or checks the backups for all of them. */
-  | { readonly action: "use-backups" }
+  /** All founders are empty, and it is this one's turn to restore or check its backups. */
+  | { readonly action: "use-backups"; readonly mayRestore: boolean }
   /** Vote with an empty log, so that the member with the restored data can be elected. */
   | { readonly action: "vote"; readonly cluster: string }
   /** Join again through one of these members, and recover. That needs a leader. */
   | { readonly action: "rejoin"; readonly through: readonly NodeId[] }
-  | { readonly action: "wait"; readonly on: "members" | "backups" };
+  | { readonly action: "wait"; readonly on: "members" }
+  | { readonly action: "wait"; readonly on: "backups"; readonly founder: NodeId };
 
 /**
+ * The founders check their backups in the order of their names, because each may have another
+ * location. They found an empty cluster only after the last check.
+ *
  * Only the first founder by name restores, so members cannot disagree about the restored state.
  * The next ones vote for it, just enough of them to make a majority. They are a minority without
  * it, and so can never elect a member that lacks the data. The rest recover from the leader.
  */
 export function decideFounding(input: FoundingInput): FoundingDecision {
-  const { id, cluster, founders, replies } = input;
+  const { id, cluster, founders, replies, usesBackups, prefersJoining } = input;
   const position = founders.toSorted().indexOf(id);
   const all = [...replies.values()];
   const isComplete = all.length === founders.length - 1 && all.every((r) => r.type !== "foreign");
-  const usesBackups = input.usesBackups || all.some((r) => r.type === "empty" && r.usesBackups);
   const members = [...replies].flatMap(([peer, reply]) =>
     reply.type === "member" ? { peer, ...reply } : [],
   );
   const [first] = members;
   if (first === undefined) {
+    const foreign = [...replies.keys()].filter((peer) => replies.get(peer)?.type === "foreign");
+    if (prefersJoining && foreign.length > 0) return { action: "rejoin", through: foreign };
     const hasEnough = all.length >= Math.min(majority(founders.length), founders.length - 1);
     if (!usesBackups && hasEnough) return { action: "found" };
-    if (!isComplete) return { action: "wait", on: "members" };
-    const isChosen = position === 0 && input.usesBackups;
-    return isChosen ? { action: "use-backups" } : { action: "wait", on: "backups" };
+    return isComplete ? decideCheck(input) : { action: "wait", on: "members" };
   }
   const isNew = members.every((member) => member.isCallerNew);
   const asConfigured = members.filter((member) => member.cluster === cluster).length;
   // With backups, a node that lost its data stays empty until there is a leader. If the others
   // lose their data too, they can then restore together.
-  if (2 * asConfigured > members.length && (isNew || !usesBackups)) return { action: "found" };
+  const mayStartEmpty = isNew || !(usesBackups || prefersJoining);
+  if (2 * asConfigured > members.length && mayStartEmpty) return { action: "found" };
   const isNeeded = position > 0 && position < majority(founders.length);
   const isOneCluster = members.every((member) => member.cluster === first.cluster);
   return isNeeded && isNew && isComplete && isOneCluster
     ? { action: "vote", cluster: first.cluster }
     : { action: "rejoin", through: members.map(({ peer }) => peer) };
+}
+
+/** Decides for founders that are all empty. */
+function decideCheck(input: FoundingInput): FoundingDecision {
+  const { id, founders, replies, hasUncheckedBackups } = input;
+  const inOrder = founders.toSorted();
+  const next = inOrder.find((founder) =>
+    founder === id ? hasUncheckedBackups : awaitsBackups(replies.get(founder)),
+  );
+  if (next === undefined) return { action: "found" };
+  if (next !== id) return { action: "wait", on: "backups", founder: next };
+  return { action: "use-backups", mayRestore: id === inOrder[0] };
+}
+
+/** Whether the founder that has sent `reply` has yet to restore or check its backups. */
+export function awaitsBackups(reply: OriginReply | undefined): boolean {
+  return reply?.type === "empty" && reply.usesBackups;
 }

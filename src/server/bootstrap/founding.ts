@@ -19,9 +19,10 @@ import { hasHadData } from "./directory/contents.ts";
 import { memberPathsOf } from "./directory/member-directory.ts";
 import { refusalMessage } from "./directory/refusals.ts";
 import { retryDelayMs, waitingMessage } from "./first-start.ts";
-import { decideFounding } from "./founding-decision.ts";
+import { awaitsBackups, decideFounding } from "./founding-decision.ts";
 import { shouldJoin } from "./join.ts";
 import { JoinErrorLog } from "./join-errors.ts";
+import { isFounderAsConfigured } from "./load-identity.ts";
 import { type PeerJoinOptions, tryToJoin, withJoiningPort } from "./peer-join.ts";
 import { finalStatusHandler } from "./swap/status.ts";
 
@@ -30,8 +31,8 @@ export interface FoundingOptions extends PeerJoinOptions {
   readonly onWaiting: (what: string) => void;
   /** Whether the settings ask for a restore, or for a check of the backups. */
   readonly usesBackups: boolean;
-  /** Does that, and resolves to the identity to start with. */
-  readonly startFromBackups: () => Promise<NodeIdentity>;
+  /** Does that. Resolves to the restored identity, or to null if the cluster may start empty. */
+  readonly startFromBackups: (mayRestore: boolean) => Promise<NodeIdentity | null>;
 }
 
 export interface Founding {
@@ -39,6 +40,11 @@ export interface Founding {
   readonly identity: NodeIdentity;
   /** Whether all other members have confirmed that this node has never run in their cluster. */
   readonly isConfirmed?: true;
+}
+
+/** What a founder tells the others while it waits. */
+interface Progress {
+  hasUncheckedBackups: boolean;
 }
 
 /**
@@ -51,31 +57,34 @@ export async function settleFounding(
 ): Promise<Founding> {
   const { config, disk, usesBackups } = options;
   const hasData = disk.list().some((name) => snapshotPosition(name) !== null);
-  if (identity.joined || hasData || shouldJoin(config)) return { identity };
+  const joins = shouldJoin(config) && !isFounderAsConfigured(identity, config);
+  if (identity.joined || hasData || joins) return { identity };
   const others = identity.bootstrap.members.filter(({ id }) => id !== identity.id);
   if (others.length === 0) {
     checkMayStartEmpty(options);
-    return { identity: await options.startFromBackups() };
+    return { identity: (await options.startFromBackups(true)) ?? identity };
   }
+  const progress: Progress = { hasUncheckedBackups: usesBackups };
   const handlers = {
-    origin: () => ({ type: "empty", usesBackups }) as const,
+    origin: () => ({ type: "empty", usesBackups: progress.hasUncheckedBackups }) as const,
     swap: finalStatusHandler(disk, identity.cluster),
   };
   return withJoiningPort({ incarnation: identity.incarnation, handlers }, options, (transport) => {
     transport.setPeers(new Map(others.map(({ id, peerUrl }) => [id, peerUrl])));
-    return askUntilSettled(identity, transport, options);
+    return askUntilSettled(identity, { transport, progress }, options);
   });
 }
 
 async function askUntilSettled(
   identity: NodeIdentity,
-  transport: HttpTransport,
+  { transport, progress }: { readonly transport: HttpTransport; readonly progress: Progress },
   options: FoundingOptions,
 ): Promise<Founding> {
-  const { config, log, signal, usesBackups } = options;
+  const { config, log, signal } = options;
+  let { usesBackups } = options;
   const { id, cluster, incarnation } = identity;
   const founders = identity.bootstrap.voters;
-  const own = { id, cluster, founders, usesBackups };
+  const own = { id, cluster, founders, prefersJoining: shouldJoin(config) };
   const asked = { cluster, peers: founders.filter((peer) => peer !== id) };
   const joining = { ...options, transport, incarnation, errors: new JoinErrorLog(log) };
   const logged = new Set<string>();
@@ -86,12 +95,17 @@ async function askUntilSettled(
   };
   for (let round = 0; ; round++) {
     const replies = await askForOrigins(asked, transport, timeoutsFor(config.electionMs).peerMs);
-    const decision = decideFounding({ ...own, replies });
+    // A founder that exits because of its backups must not be outvoted.
+    usesBackups ||= [...replies.values()].some(awaitsBackups);
+    const decision = decideFounding({ ...own, ...progress, usesBackups, replies });
     const hasMember = [...replies.values()].some(({ type }) => type === "member");
     if (decision.action !== "wait" && !hasMember) checkMayStartEmpty(options);
     if (decision.action === "found") return { identity };
     if (decision.action === "use-backups") {
-      return { identity: await options.startFromBackups() };
+      const restored = await options.startFromBackups(decision.mayRestore);
+      if (restored !== null) return { identity: restored };
+      progress.hasUncheckedBackups = false;
+      continue;
     }
     if (decision.action === "vote") {
       log.info("the cluster was restored at another member: this node gets its data from there");
@@ -106,9 +120,7 @@ async function askUntilSettled(
     } else if (decision.on === "members") {
       waitFor("the other members, before the first start", waitingMessage(identity));
     } else {
-      waitFor(
-        `${founders.toSorted()[0]} to restore or check the backups: see its log and settings`,
-      );
+      waitFor(`${decision.founder} to restore or check the backups: see its log and settings`);
     }
     await sleep(retryDelayMs(round), undefined, { signal });
   }

@@ -57,7 +57,7 @@ export async function loadOrCreateIdentity(
   );
   const founders = shouldJoin(config) ? 1 : (initialCluster?.size ?? 1);
   const found = await readOrReplace(disk, fresh, { config, log });
-  if (found !== null && !(shouldJoin(config) && isUnusedFounder(found, disk))) {
+  if (found !== null && !joinsInstead(found, disk, config)) {
     const identity = identityMatchesSettings(found, config)
       ? found
       : await rename(disk, found, config);
@@ -72,9 +72,31 @@ export async function loadOrCreateIdentity(
   return identity;
 }
 
-/** Whether a founder's start ended before it had a log, as when its restore was refused. */
-function isUnusedFounder({ joined, since }: NodeIdentity, disk: Disk): boolean {
-  return !joined && since === 0 && !disk.list().some(isLogOrSnapshot);
+/** A founder whose start ended before it had a log, as after a refused restore, may still join. */
+function joinsInstead(found: NodeIdentity, disk: Disk, config: Config): boolean {
+  const isUnused = !found.joined && found.since === 0 && !disk.list().some(isLogOrSnapshot);
+  return isUnused && shouldJoin(config) && !isFounderAsConfigured(found, config);
+}
+
+/**
+ * Whether the identity is that of a founder with these settings. Such a node continues to found its
+ * cluster under `--initial-cluster-state existing`, which start scripts for etcd pass as soon as
+ * they find a data directory.
+ */
+export function isFounderAsConfigured(identity: NodeIdentity, config: Config): boolean {
+  const { name, peerUrl, initialCluster, join } = config;
+  if (join.length > 0 || identity.since !== 0 || identity.id !== name) return false;
+  return hasFounders(identity, initialCluster ?? new Map([[name, peerUrl]]), config);
+}
+
+function hasFounders(
+  identity: NodeIdentity,
+  founders: ReadonlyMap<NodeId, string>,
+  config: Config,
+): boolean {
+  const hasToken =
+    founders.size === 1 || identity.cluster === clusterIdOf(founders, saltWithClusterToken(config));
+  return hasToken && matchesInitialMembers(identity, founders);
 }
 
 /**
@@ -145,11 +167,7 @@ function checkFounders(found: NodeIdentity, config: Config): void {
   // The members of a converted cluster come from etcd's data.
   if (embedsEtcdId(found.cluster)) return;
   // Before the first start, a mistyped cluster token can still be detected.
-  const hasToken =
-    initialCluster.size === 1 ||
-    found.cluster === clusterIdOf(initialCluster, saltWithClusterToken(config));
-  if (!hasToken || !matchesInitialMembers(found, initialCluster))
-    throw wrongClusterError(found, dataDir);
+  if (!hasFounders(found, initialCluster, config)) throw wrongClusterError(found, dataDir);
 }
 
 /** The settings that identify the node that the operator intends to run. */

@@ -92,8 +92,10 @@ export class LoneFounder {
       `nodes of another cluster (${caller}) treat this node as their member ${parts.self.id}, ` +
         "but it has founded a cluster of its own, as after the loss of its disk. It serves no " +
         "clients, and has deleted nothing. To rejoin that cluster: stop this node, move its data " +
-        "directory aside, and start it with --join <the URL of one of them>. To keep this " +
-        `cluster instead: restart this node with --ignore-callers=${caller}`,
+        "directory aside, and start it with --join <the URL of one of them>. If that " +
+        "cluster has only one other voter, it has lost its quorum: first stop that voter, and " +
+        "run quorate recover on it. To keep this cluster instead: restart this node with " +
+        `--ignore-callers=${caller}`,
     );
     gate.disputed = message;
     log.error(message);

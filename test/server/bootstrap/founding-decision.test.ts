@@ -3,16 +3,25 @@ import { expect, test } from "vitest";
 import { decideFounding } from "../../../src/server/bootstrap/founding-decision.ts";
 
 const empty = { type: "empty", usesBackups: false };
+const unchecked = { type: "empty", usesBackups: true };
 const foreign = { type: "foreign" };
 const member = (cluster, isCallerNew) => ({ type: "member", cluster, isCallerNew });
 
 /** `all` has an item for each founder: "me", its reply, or null if it does not respond. */
-function decide(all, usesBackups = false) {
+function decide(all, usesBackups = false, more = {}) {
   const founders = all.map((_, at) => `n${at + 1}`);
   const replies = new Map(all.flatMap((reply, at) => (reply?.type ? [[founders[at], reply]] : [])));
   const id = founders[all.indexOf("me")];
-  const decision = decideFounding({ id, cluster: "own", founders, usesBackups, replies });
-  return decision.on ?? decision.action;
+  const decision = decideFounding({
+    id,
+    cluster: "own",
+    founders,
+    replies,
+    hasUncheckedBackups: usesBackups,
+    usesBackups: usesBackups || all.includes(unchecked),
+    ...more,
+  });
+  return decision.mayRestore === false ? "check" : (decision.on ?? decision.action);
 }
 
 test.each([
@@ -24,8 +33,10 @@ test.each([
   [["me", empty, empty], true, "use-backups"],
   [["me", empty, empty, empty, null], true, "members"],
   [["me", empty, foreign], true, "members"],
-  [[empty, "me", empty], true, "backups"],
-  [["me", { ...empty, usesBackups: true }, empty], false, "backups"],
+  [[unchecked, "me", empty], true, "backups"],
+  [[empty, "me", unchecked], true, "check"],
+  [[empty, empty, "me"], true, "check"],
+  [["me", unchecked, empty], false, "backups"],
   [[member("own", true), "me", empty], true, "found"],
   [["me", empty, member("own", false)], true, "rejoin"],
   [[member("restored", true), "me", empty], true, "vote"],
@@ -34,6 +45,24 @@ test.each([
   [[member("restored", true), "me", member("own", true)], false, "rejoin"],
 ])("with %j, and backups in use: %s, the decision is %s", (all, usesBackups, expected) => {
   expect(decide(all, usesBackups)).toBe(expected);
+});
+
+test.each([
+  [["me", empty, empty, empty, empty], "found"],
+  [["me", empty, empty, empty, unchecked], "backups"],
+  [["me", empty, empty, empty, null], "members"],
+])("after its own check of the backups, with %j, the decision is %s", (all, expected) => {
+  expect(decide(all, true, { hasUncheckedBackups: false })).toBe(expected);
+});
+
+test.each([
+  [["me", empty, empty], "found"],
+  [["me", empty, null], "members"],
+  [["me", member("own", true), empty], "found"],
+  [["me", member("own", false), null], "rejoin"],
+  [["me", foreign, foreign], "rejoin"],
+])("restarted with the state existing, with %j, the decision is %s", (all, expected) => {
+  expect(decide(all, false, { prefersJoining: true })).toBe(expected);
 });
 
 test.each([2, 3, 4, 5, 7])("of %i members, empty voters elect only a restored one", (size) => {

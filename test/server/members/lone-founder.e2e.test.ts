@@ -58,6 +58,7 @@ test.for([0, 2])("m%i is closed after the loss of its disk, and its advice works
   await expect(keysAt(members.clients(at))).rejects.toThrow();
   const advice = members.logs[at].split("\n").find((line) => line.includes(CLOSED));
   expect(advice).toContain("--initial-cluster-state existing and all members in --initial-cluster");
+  expect(advice).toMatch(/only one other voter.* quorate recover/);
   expect(advice).toMatch(/ QUORATE_IGNORE_CALLERS=\w+/);
   await loseDisk(at);
   await startJoining(at, members.all);
