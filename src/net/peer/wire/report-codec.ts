@@ -50,6 +50,8 @@ const sharedSettings = z.object({
   historyBytesMax: number,
   /** The values that decide when data is deleted, by flag. It omits those without any effect. */
   retention: z.record(z.string(), z.string()),
+  /** The member's backup location if it has recipients, or null. The previous release omits it. */
+  encryptsTo: z.string().nullable().optional(),
 });
 
 /** What makes a member a worse leader than others. */
