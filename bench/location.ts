@@ -86,7 +86,7 @@ async function measure(folder: string, parts: number) {
   const seconds = ((performance.now() - startedAt) / 1_000).toFixed(1);
   const retention = { keep: location.backups.length - 1, periodMs: 0 };
   const options = { signal: new AbortController().signal, warn: console.error };
-  const pruned = await longestTurnMs(() => prune(place, retention, options));
+  const pruned = await longestTurnMs(() => prune(place, [retention], options));
   const turns = { "first poll ms": first, "poll ms": poll, "survey ms": surveyed };
   return { parts, ...turns, "prune ms": pruned, "inspect s": seconds };
 }

@@ -19,6 +19,8 @@ import { watchSpace } from "./space-monitor.ts";
 
 /** How often the other nodes are probed, which also refreshes their client URLs. */
 const LIVENESS_INTERVAL_MS = 5_000;
+/** How often each node fetches the reports of the others: see member-settings.ts. */
+const REPORTS_INTERVAL_MS = 30_000;
 const SELF_SIGNED_INTERVAL_MS = 5_000;
 
 export function startBackgroundJobs(parts: NodeComponents, gate: Gate, context: Context): void {
@@ -40,13 +42,17 @@ export function startBackgroundJobs(parts: NodeComponents, gate: Gate, context: 
 
 function startMembershipJobs(parts: NodeComponents, context: Context): void {
   const { config, jobs, security } = context;
-  const { peers } = parts;
+  const { peers, service } = parts;
   startMemberDiscovery(parts, { config, jobs, dispatcher: security.dispatcher });
   jobs
     .every("the liveness probe of members", LIVENESS_INTERVAL_MS, () => {
       for (const { id } of peers.members) void peers.probeLiveness(id);
     })
     .run();
+  const poll = jobs.every("the poll of reports", REPORTS_INTERVAL_MS, async () => {
+    await service.reports.refresh().done;
+  });
+  service.whenCaughtUp(poll.run);
   publishProfile(parts, context);
   if (!config.keepsRecordedPeerUrl) publishPeerUrl(parts, context);
   watchMembers(parts, context);

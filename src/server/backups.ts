@@ -6,10 +6,12 @@ import type { BackupTarget } from "../backup/targets/target.ts";
 import { nodeClock } from "../lib/clock.nodejs.ts";
 import type { NodeReport } from "../net/peer/wire/report-codec.ts";
 import { nextSlice } from "../net/request/slices.ts";
+import { backupRetentions } from "../service/cluster/longest-retention.ts";
 import type { Context } from "./context.ts";
 import type { NodeId } from "../core/raft/types.ts";
 import type { Config } from "./config/config.ts";
 import { memoryLimits } from "./config/memory.ts";
+import { reportedLocation } from "./config/shared-settings.ts";
 import { durationMs } from "./config/values.ts";
 import type { NodeComponents } from "./components.ts";
 import { readOrigin } from "./bootstrap/origin-file.ts";
@@ -23,7 +25,7 @@ export function startBackups(
   const settings = backupSettingsOf(config);
   const job = jobs.every("the backups", tickMsOf(settings), () => archiver.tick());
   const archiver: Archiver = new Archiver({
-    source: backupSourceOf(parts),
+    source: backupSourceOf(parts, config),
     target,
     settings,
     clock: nodeClock,
@@ -37,11 +39,12 @@ export function startBackups(
   archiver.follow();
 }
 
-function backupSourceOf(parts: NodeComponents): BackupSource {
+function backupSourceOf(parts: NodeComponents, config: Config): BackupSource {
   const { self, leaders, opened, peers, service } = parts;
   const isRunning = (id: NodeId): boolean =>
     id === self.id || peers.get(id)?.isResponding !== false;
   const origin = readOrigin(parts.disk);
+  const location = reportedLocation(config);
   const peerIds = (): NodeId[] => peers.members.map(({ id }) => id);
   async function reportsOf(ids: readonly NodeId[]): Promise<NodeReport[]> {
     const replies = await Promise.all(
@@ -74,6 +77,15 @@ function backupSourceOf(parts: NodeComponents): BackupSource {
     async peerArchivedIndexes() {
       const reports = await reportsOf(peerIds());
       return reports.flatMap(({ archivedIndex }) => archivedIndex ?? []);
+    },
+    async fetchReports() {
+      await reportsOf(peerIds().filter(isRunning));
+    },
+    isEncryptedByPeer: () =>
+      peerIds().some((id) => service.memberSettings.of(id)?.encryptsTo === location),
+    memberRetentions() {
+      const members = service.memberSettings.ofAllMembers();
+      return members && backupRetentions(members);
     },
     clusterId: () => publicClusterId(parts),
     origin() {

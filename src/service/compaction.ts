@@ -12,7 +12,7 @@ import type { Scheduler } from "../lib/scheduler.ts";
 import type { Call } from "../net/request/call.ts";
 import { waitForFirstSlice } from "../net/request/slices.ts";
 import type { LeaderWatch } from "./cluster/leader-watch.ts";
-import type { SizeLimits } from "./cluster/member-settings.ts";
+import type { HistoryLimits } from "./cluster/member-settings.ts";
 import { type CompactionPolicy, compactionSchedule } from "./auto-compaction.ts";
 
 export interface CompactionDeps {
@@ -23,10 +23,10 @@ export interface CompactionDeps {
   /** The limits on the age and size of the history; null for none. */
   readonly retention: Retention | null;
   /**
-   * The limits on size for the largest member. They replace this node's own, so that a small leader
-   * does not trim the history of all members.
+   * The largest limits of any member. They replace this node's own, so that a small leader, or one
+   * with a short retention, does not trim the history of all members.
    */
-  readonly largestLimits?: () => SizeLimits;
+  readonly largestLimits?: () => HistoryLimits;
   /** One of etcd's schedules, if the operator has set one. */
   readonly autoCompaction?: CompactionPolicy | null;
 }
@@ -52,7 +52,7 @@ export function startCompaction(deps: CompactionDeps, jobs: Jobs): void {
     timeline.note(now, store.revision);
     if (leaders.leader !== leaders.self) return;
     const ages = agesAt(now, timeline, deps);
-    if (retention !== null) propose(store.compactionDue(ages, forLargestMember(retention, deps)));
+    if (retention !== null) propose(store.compactionDue(ages, forAllMembers(retention, deps)));
     if (schedule !== null) propose(schedule(ages));
   };
   jobs.every("the compaction check", INTERVAL_MS, () => scheduler.defer("compaction", check));
@@ -67,10 +67,16 @@ export function startCompaction(deps: CompactionDeps, jobs: Jobs): void {
   });
 }
 
-function forLargestMember(retention: Retention, { largestLimits }: CompactionDeps): Retention {
-  const { historyBytes = 0, quotaBytes = 0 } = largestLimits?.() ?? {};
-  const bytesMax = Math.max(retention.bytesMax, historyBytes);
-  return { ...retention, bytesMax, largestQuotaBytes: quotaBytes };
+function forAllMembers(own: Retention, { largestLimits }: CompactionDeps): Retention {
+  const largest = largestLimits?.();
+  if (largest === undefined) return own;
+  return {
+    ...own,
+    ageMs: Math.max(own.ageMs, largest.ageMs),
+    keepsSmallHistory: own.keepsSmallHistory === true || largest.keepsSmallHistory,
+    bytesMax: Math.max(own.bytesMax, largest.historyBytes),
+    largestQuotaBytes: largest.quotaBytes,
+  };
 }
 
 /**

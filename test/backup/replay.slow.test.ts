@@ -186,11 +186,9 @@ describe("a generation whose backup is unfinished", () => {
 });
 
 const pruneTo = (target, keep: number) =>
-  prune(
-    { target, cluster: "abcd", pause: async () => {} },
-    { keep, periodMs: 0 },
-    { signal: new AbortController().signal },
-  );
+  prune({ target, cluster: "abcd", pause: async () => {} }, [{ keep, periodMs: 0 }], {
+    signal: new AbortController().signal,
+  });
 
 test("a backup from an earlier release, which has no archive label, stays restorable", async () => {
   const { target, backups, labels, revisionAt } = await archive();

@@ -275,3 +275,51 @@ describe("a backup that no majority has confirmed", () => {
     expect(lines).toEqual([expect.stringContaining("a snapshot has replaced")]);
   });
 });
+
+test("a node removes no backup while it waits for a member's report", async () => {
+  let reported = null;
+  const { backups } = start({ source: { memberRetentions: () => reported } });
+  await pass(45);
+  expect(backups()).toHaveLength(5);
+  reported = [{ keep: 3, periodMs: 0 }];
+  await pass(10);
+  expect(backups()).toHaveLength(3);
+});
+
+describe("a node without recipients", () => {
+  /** The files of a cluster that has made one encrypted backup, and has stopped. */
+  async function encryptedFilesOf(cluster: string): Promise<Set<string>> {
+    const source = { clusterId: () => cluster };
+    const { files } = start({ source, target: { recipients: "0123abcd" } });
+    await pass(1);
+    vi.clearAllTimers();
+    return files;
+  }
+
+  test.for([
+    ["its cluster's newest backup", () => encryptedFilesOf("abcd"), false],
+    ["the backup of the cluster before it", () => encryptedFilesOf("ef01"), false],
+    ["a member's first backup", async () => new Set<string>(), true],
+  ] as const)("uploads nothing if %s is encrypted", async ([, prepare, isEncryptedByPeer]) => {
+    const files = await prepare();
+    const before = [...files];
+    const { lines } = start({ files, source: { isEncryptedByPeer: () => isEncryptedByPeer } });
+    await pass(60);
+    expect([...files]).toEqual(before);
+    expect(lines).toEqual([
+      expect.stringMatching(/^this node uploads nothing .* set --backup-recipient/),
+      expect.stringMatching(/^no other member is making backups .* another --backup-to/),
+    ]);
+  });
+
+  test("continues its own backups beside the encrypted ones of another cluster", async () => {
+    const { files, backups } = start();
+    await pass(1);
+    const own = [...files];
+    vi.clearAllTimers();
+    const shared = new Set([...own, ...(await encryptedFilesOf("ef01"))]);
+    const continued = start({ files: shared });
+    await pass(15);
+    expect(continued.backups()).toHaveLength(backups().length + 2);
+  });
+});

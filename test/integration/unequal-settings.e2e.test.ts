@@ -1,5 +1,8 @@
 /** Real members that differ in a setting, as during a rolling change. */
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { generateIdentity, identityToRecipient } from "age-encryption";
 import { expect, onTestFinished, test } from "vitest";
 import { basic, call } from "../support/client.ts";
 import { Cluster, type ClusterOptions, type Member, type Settings } from "../support/cluster.ts";
@@ -60,18 +63,58 @@ test("a small quota on one member refuses growth by name, and keeps the history"
   expect(await firstValue()).toBeUndefined();
 });
 
-test("the leader's retention applies, and it warns that the members differ", async () => {
-  const { members, restart } = await startCluster({ settings: { "history-seconds": 3_600 } });
+test("the longest retention of the history applies, also while its member is down", async () => {
+  const { members, restart } = await startCluster({ settings: { "history-seconds": 1 } });
   const [n1, , n3] = members;
-  await restart(n3, { "history-seconds": 1 });
-  await lead(n1);
-  const revision = Number((await put(n1, "k", "first")).body["mod_revision"]);
-  await put(n1, "k", "second");
-  const read = async () => (await call(`${n1.url}/v1/kv/k?revision=${revision}`)).body;
-  await n1.process.waitForLog(/differ in --history-seconds \(n1: 3600, n2: 3600, n3: 1\)/);
-  expect(await read()).toMatchObject({ value: "first" });
+  await restart(n1, { "history-seconds": 3_600 });
   await lead(n3);
+  const revision = Number((await put(n3, "k", "first")).body["mod_revision"]);
+  await put(n3, "k", "second");
+  const read = async () => (await call(`${n3.url}/v1/kv/k?revision=${revision}`)).body;
+  await n3.process.waitForLog(/differ in --history-seconds \(n1: 3600, n2: 1, n3: 1\)/);
+  await n1.stop();
+  await sleep(4_000);
+  expect(await read()).toMatchObject({ value: "first" });
+  n1.start();
   await until("the compaction", async () => (await read())["code"] === "REVISION_COMPACTED");
+});
+
+/** The first follower makes the backups. That is n1, while n3 leads. */
+async function backingUpAtFirst(first: Settings, others: Settings) {
+  const { cluster, members, restart } = await startCluster({ stopped: true });
+  const folder = join(cluster.folder, "backups");
+  const shared = { "backup-to": folder, "backup-every": "2s", "backup-log-every": "1s" };
+  const [n1, n2, n3] = members;
+  n1.start({ ...shared, ...first });
+  for (const member of [n2, n3]) member.start({ ...shared, ...others });
+  await cluster.ready();
+  await lead(n3);
+  const files = (suffix: string): string[] =>
+    (existsSync(folder) ? readdirSync(folder, { recursive: true, encoding: "utf8" }) : [])
+      .filter((name) => name.endsWith(suffix))
+      .map((name) => join(folder, name));
+  return { members, files, restart: (member: Member) => restart(member, { ...shared, ...first }) };
+}
+
+test("a member removes no backup that another member keeps", async () => {
+  const { members, files, restart } = await backingUpAtFirst({ "backup-keep": 1 }, {});
+  const [n1, n2, n3] = members;
+  const made = () => n1.process.messages("info").filter((line) => /^backup to .* bytes/.test(line));
+  await until("n1 has made four backups", () => made().length >= 4);
+  expect(files(".backup").length).toBeGreaterThanOrEqual(4);
+  for (const member of [n2, n3]) await restart(member);
+  await until("the old backups are removed", () => files(".backup").length <= 2);
+});
+
+test("a member without --backup-recipient leaves the backups to those that encrypt", async () => {
+  const recipient = await identityToRecipient(await generateIdentity());
+  const { members, files } = await backingUpAtFirst({}, { "backup-recipient": recipient });
+  await until("there are backups and parts", async () => {
+    await put(members[0], "k", "secret");
+    return files(".backup").length >= 2 && files(".log").length >= 2;
+  });
+  for (const path of [...files(".backup"), ...files(".log")])
+    expect(readFileSync(path, "latin1")).toMatch(/^age-encryption/);
 });
 
 test("a leader's limits for clients do not apply to the writes of other members", async () => {

@@ -5,7 +5,7 @@ import { TXN_LENGTH_MAX } from "../../src/core/kv/commands/operation.ts";
 import { KvStore } from "../../src/core/kv/store.ts";
 import { Guard } from "../../src/lib/guard.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
-import type { SizeLimits } from "../../src/service/cluster/member-settings.ts";
+import type { HistoryLimits } from "../../src/service/cluster/member-settings.ts";
 import { startCompaction } from "../../src/service/compaction.ts";
 import { ManualClock } from "../core/watch/fixtures.ts";
 import { keyFor, Lab, putOf, within } from "./lab.ts";
@@ -84,7 +84,7 @@ test.each([
   ["disk", { ageMs: 300_000, bytesMax: 1_000 }],
   ["quota", { ageMs: 1_000, bytesMax: 1e9, keepsSmallHistory: true }],
 ])("a leader with a small %s keeps the history of the largest member", (_, retention) => {
-  const proposalsWith = (largest: SizeLimits): number => {
+  const proposalsWith = (largest: Partial<HistoryLimits>): number => {
     const store = new KvStore();
     store.apply(encodeCommand({ type: "quota", bytes: 100_000, isDiskLow: false }), 1);
     for (let at = 0; at < 20; at++) store.apply(encodeCommand(putOf("k", "x".repeat(900))), 1);
@@ -94,7 +94,7 @@ test.each([
       node: { submit, clusterTime: () => clock.now() },
       leaders: { self: "n1", leader: "n1" },
       scheduler: new Scheduler(clock),
-      largestLimits: () => largest,
+      largestLimits: () => ({ ageMs: 0, keepsSmallHistory: false, ...largest }),
     };
     startCompaction({ ...deps, store, retention }, testJobs(clock));
     clock.pass(5_000);

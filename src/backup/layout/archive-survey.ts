@@ -75,6 +75,8 @@ export interface Tail {
   /** The name of the newest label, or else of the folder. Other locations have other labels. */
   readonly lastLabel: string;
   readonly hasOrigin: boolean;
+  /** See `lastRecipientsOf`. */
+  readonly lastRecipients: string | null;
 }
 
 /** Lists only the files from the `known` end on, unless that end has vanished. */
@@ -95,7 +97,23 @@ export async function findTail(place: ArchivePlace, known: Point | null): Promis
   const after = isListed && !beginsFork(starts, newest) ? endOf({ parts, labels }, newest) : null;
   const gap = after !== null && after.index < until ? { after, until } : null;
   const lastLabel = labels.at(-1)?.name ?? archiveFolder(place.cluster);
-  return { end, gap, backupNames: names.join(), lastLabel, hasOrigin: origin !== null };
+  return {
+    end,
+    gap,
+    backupNames: names.join(),
+    lastLabel,
+    hasOrigin: origin !== null,
+    lastRecipients: lastRecipientsOf({ labels, seals }),
+  };
+}
+
+/** The recipients of the newest complete backup, or null if there is none. */
+export function lastRecipientsOf({
+  labels,
+  seals,
+}: Pick<Listing, "labels" | "seals">): string | null {
+  const newest = labels.findLast(({ at }) => seals.has(at));
+  return newest === undefined ? null : (seals.get(newest.at)?.[0]?.recipients ?? null);
 }
 
 /** The last point of the newest generation before `limit`. */

@@ -1,20 +1,14 @@
 /** Removes old full backups, and the files of the log archive that only they have needed. */
+import type { BackupRetention } from "../../service/cluster/longest-retention.ts";
 import { archiveFolder, byDate, comparePoints, type Listing } from "../layout/archive-format.ts";
 import { type ArchivePlace, list, placeBackups, soundBackups } from "../layout/archive-survey.ts";
 import type { PlacedBackup } from "../layout/backup-order.ts";
 import { reasonOf } from "../targets/target.ts";
 
-export interface Retention {
-  /** How many backups to keep at least. */
-  readonly keep: number;
-  /** Extra backups must not shorten the period that can be restored, so this is kept too. */
-  readonly periodMs: number;
-}
-
 /** The oldest of the whole `backups` that is kept. A wrong date never keeps an older one. */
 function oldestKept(
   backups: readonly PlacedBackup[],
-  { keep, periodMs }: Retention,
+  { keep, periodMs }: BackupRetention,
 ): PlacedBackup | undefined {
   const newest = backups.at(-1)?.at ?? 0;
   const isOld = ({ at }: PlacedBackup): boolean => periodMs === 0 || at <= newest - periodMs;
@@ -37,16 +31,18 @@ function spacedPositions(backups: readonly PlacedBackup[], spacingMs: number): r
   return positions;
 }
 
-/** Calls `warn` for a backup that cannot be removed. */
+/** Removes what none of the `retentions` keeps. Calls `warn` if a backup cannot be removed. */
 export async function prune(
   place: ArchivePlace,
-  retention: Retention,
+  retentions: readonly BackupRetention[],
   { signal, warn }: { readonly signal: AbortSignal; readonly warn: (line: string) => void },
 ): Promise<void> {
   const { target, cluster } = place;
   const listing = await list(place, "");
   const all = await placeBackups(place, await target.list(), listing.labels);
-  const kept = oldestKept(soundBackups(all, listing.seals), retention);
+  const sound = soundBackups(all, listing.seals);
+  const oldest = retentions.map((retention) => oldestKept(sound, retention));
+  const kept = sound.find((backup) => oldest.includes(backup));
   if (kept === undefined) return;
   const position = all.indexOf(kept);
   const remaining = all.slice(position);

@@ -95,6 +95,8 @@ export interface Situation {
   readonly appendingMs: number | null;
   /** Whether its previous upload of a part has failed. */
   readonly hasAppendFailed: boolean;
+  /** Whether this node must leave all uploads to the members that encrypt. It has no rank then. */
+  readonly lacksRecipients: boolean;
   /** See `backupRankOf`. */
   readonly rank: number | null;
   readonly voters: number;
@@ -122,6 +124,7 @@ export type Step =
 /** `neededMs` is how long `needOf` has had its present result. */
 export function nextStep(situation: Situation, neededMs: number): Step {
   const { task, rank, end, isStopping, isBackingOff, isPruneDue } = situation;
+  if (situation.lacksRecipients) return { kind: "wait" };
   if (task === null) {
     if (isPruneDue && !isStopping) return { kind: "prune" };
     const need = needOf(situation);

@@ -35,10 +35,19 @@ export class ArchiveWarnings {
     const isNeglected = isLeftToOthers && neededMs >= patienceMs(situation, need);
     const isAlone = isNeglected && situation.rank !== 0 && !found.isBackupPending && task === null;
     const other = `the newest backup in ${target.text} may be for another --backup-recipient`;
-    const alone = `no other member is making backups in ${target.text}: check their --backup-to`;
+    const nobody = `no other member is making backups in ${target.text}`;
     this.#warnOnce("damage", found.damage && `in the backups in ${target.text}, ${found.damage}`);
+    if (situation.lacksRecipients) {
+      const isUnprotected = isAlone && !situation.isStopping;
+      const remedy = "set --backup-recipient, or give all members another --backup-to";
+      const barred = `this node uploads nothing to ${target.text}, where backups are encrypted`;
+      this.#warnOnce("recipients", `${barred}: ${remedy}`);
+      this.#warnOnce("unprotected", isUnprotected ? `${nobody} either: ${remedy}` : null);
+      return;
+    }
     this.#warnOnce("recipients", found.hasOtherRecipients ? other : null);
-    if (isAlone && !situation.isStopping) this.#warnOnce("alone", alone);
+    if (isAlone && !situation.isStopping)
+      this.#warnOnce("alone", `${nobody}: check their --backup-to`);
   }
 
   async checkForFork(place: ArchivePlace, { isShared, base }: Survey): Promise<void> {

@@ -4,6 +4,7 @@ import type { KvStore } from "../../core/kv/store.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/log.ts";
 import type { Backups, UploadClaim } from "../../service/backups.ts";
+import type { BackupRetention } from "../../service/cluster/longest-retention.ts";
 import type { Origin } from "../layout/archive-format.ts";
 import type { LogSource } from "./archive-queue.ts";
 import type { BackupSettings } from "./archive-steps.ts";
@@ -27,6 +28,12 @@ export interface BackupSource extends LogSource {
   peerClaims(): Promise<readonly UploadClaim[]>;
   /** The `archivedIndex` of each other member that responds, and knows one. */
   peerArchivedIndexes(): Promise<readonly number[]>;
+  /** Updates the reports of the members that run, on which the next two methods rely. */
+  fetchReports(): Promise<void>;
+  /** Which backups the members keep. Null while this node waits for a member's first report. */
+  memberRetentions(): readonly BackupRetention[] | null;
+  /** Whether another member is known to encrypt its uploads to this location. */
+  isEncryptedByPeer(): boolean;
   /** The cluster id, or null until the cluster's first command has set it. */
   clusterId(): string | null;
   /** The cluster that this one was restored from, if the restore ran on this node. */

@@ -17,6 +17,7 @@ import type { ArchiverDeps } from "./archiver-deps.ts";
 import { BackupTasks } from "./backup-tasks.ts";
 import { backupAgeMs, LocationView, type View } from "./location-view.ts";
 import { LostBackups } from "./lost-backups.ts";
+import { lacksRecipients } from "./plain-uploads.ts";
 import { UploadClaims } from "./upload-claims.ts";
 
 export class Archiver implements BackupHealth {
@@ -81,7 +82,8 @@ export class Archiver implements BackupHealth {
 
   get continuesFrom(): number | null {
     const { settings, source } = this.#deps;
-    return settings.partMs === 0 || source.isQuarantined() ? null : this.#queue.droppedIndex;
+    const isBarred = source.isQuarantined() || this.#location.current?.lacksRecipients === true;
+    return settings.partMs === 0 || isBarred ? null : this.#queue.droppedIndex;
   }
 
   get uploadClaim(): UploadClaim | null {
@@ -166,14 +168,25 @@ export class Archiver implements BackupHealth {
     const origin = tail.hasOrigin ? null : source.origin();
     if (origin !== null) await this.#writer.writeOrigin(place, origin);
     const context = { tail, listingMs, isStopping: this.#flush.isStopping };
-    const gap = tail.gap && (await this.#writer.fillGap(place, tail.gap, context));
+    const isBarred = await lacksRecipients(place, tail, source);
+    const gap = isBarred
+      ? tail.gap
+      : tail.gap && (await this.#writer.fillGap(place, tail.gap, context));
     const surveyed = await this.#location.surveyIfDue(place, tail, {
       isBackupAwaited: this.#need !== null && this.#need.need !== "backlog",
       isStopping: this.#flush.isStopping,
     });
     if (tail.end !== null) await this.#queue.find(tail.end.index);
     const isGapFinal = await this.#askAboutGap(tail);
-    return { ...surveyed, ...tail, gap, listedAt, listingMs, isGapFinal };
+    return {
+      ...surveyed,
+      ...tail,
+      gap,
+      listedAt,
+      listingMs,
+      isGapFinal,
+      lacksRecipients: isBarred,
+    };
   }
 
   /** Resolves to whether the gap is final. A peer that is closing it restarts the wait. */
@@ -301,7 +314,8 @@ export class Archiver implements BackupHealth {
       offsetAtBase: view.offsetAtBase,
       appendingMs: this.#appendingSince === null ? null : clock.now() - this.#appendingSince,
       hasAppendFailed: this.#claims.hasFailed,
-      rank: source.rank(),
+      lacksRecipients: view.lacksRecipients,
+      rank: view.lacksRecipients ? null : source.rank(),
       voters: source.voters(),
       backupAgeMs: newest === undefined ? null : backupAgeMs(view, newest, clock),
       isBackingOff: tasks.isBackingOff && !isStopping,

@@ -1,5 +1,6 @@
 /** Runs one full backup or prune at a time, beside the ticks, so that the log is still archived. */
 import { assert } from "../../lib/assert.ts";
+import { backupRetentionOf } from "../../service/cluster/longest-retention.ts";
 import type { ArchivePlace } from "../layout/archive-survey.ts";
 import { reasonOf } from "../targets/target.ts";
 import { prune } from "./archive-pruning.ts";
@@ -82,13 +83,16 @@ export class BackupTasks {
   }
 
   async #prune(place: ArchivePlace): Promise<void> {
-    const { settings, target, clock, signal, log } = this.#deps;
-    const { keep, partMs, backupMs } = settings;
-    const retention = { keep, periodMs: partMs === 0 ? 0 : keep * backupMs };
+    const { source, settings, target, clock, signal, log } = this.#deps;
     this.#isPruneDue = false;
     this.#prunedAt = clock.now();
     try {
-      await prune(place, retention, { signal, warn: (line) => log.warn(line) });
+      await source.fetchReports();
+      const reported = source.memberRetentions();
+      // The prune after the next backup makes up for this one.
+      if (reported === null) return;
+      const retentions = [backupRetentionOf(settings), ...reported];
+      await prune(place, retentions, { signal, warn: (line) => log.warn(line) });
     } catch (error) {
       if (isFailure(error, signal)) log.warn(`cannot prune ${target.text}: ${reasonOf(error)}`);
     }

@@ -61,6 +61,7 @@ export async function makeFullBackup(job: BackupJob, deps: ArchiverDeps): Promis
       isFinal: () => job.isFinal(),
       objection() {
         if (source.isQuarantined()) return "this node's state has diverged";
+        if (job.view().lacksRecipients) return "another member encrypts the backups";
         if (isReplaced) return "a snapshot has replaced this node's state";
         return (source.rank() ?? rank) > rank ? "another node has taken over the backup" : null;
       },

@@ -25,6 +25,8 @@ export interface View extends Tail, Surveyed {
   readonly listingMs: number;
   /** Whether no running member has the entries after `end`. */
   readonly isGapFinal: boolean;
+  /** See plain-uploads.ts. */
+  readonly lacksRecipients: boolean;
 }
 
 interface Urgency {

@@ -13,7 +13,13 @@ export function sharedSettingsOf(config: Config, diskBytes: number): SharedSetti
     quota: { bytes, source, countsLikeEtcd: config.quotaCountsLikeEtcd },
     historyBytesMax: historyBytesMax(diskBytes),
     retention: { ...historySettingsOf(config), ...backupSettingsOf(config) },
+    encryptsTo: config.backupRecipient.length > 0 ? reportedLocation(config) : null,
   };
+}
+
+/** `--backup-to` without a final slash, and without an endpoint, which may have a password. */
+export function reportedLocation({ backupTo }: Pick<Config, "backupTo">): string | null {
+  return backupTo?.replace(/\/?(\?endpoint=.*)?$/, "") ?? null;
 }
 
 function quotaSourceOf(config: Config, bytes: number): string {

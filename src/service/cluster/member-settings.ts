@@ -1,6 +1,6 @@
 /**
- * The settings of all members that affect the others, from their reports. The leader polls them.
- * Other nodes fetch them only to explain a refused write.
+ * The settings of all members that affect the others, from their reports. The leader polls them
+ * often. Other nodes poll rarely, so that a new leader knows the settings of a member that is down.
  */
 import { mayGrow } from "../../core/kv/quota.ts";
 import type { KvStore } from "../../core/kv/store.ts";
@@ -10,13 +10,14 @@ import type { Timeouts } from "../../lib/timeouts.ts";
 import type { SharedSettings } from "../../net/peer/wire/report-codec.ts";
 import { ServiceError } from "../../net/request/errors.ts";
 import { isMuchSmaller } from "./quota-lowering.ts";
+import { type HistoryPeriod, longestHistory } from "./longest-retention.ts";
 import { type MemberCapacity, type MemberReports, REFRESH_INTERVAL_MS } from "./member-reports.ts";
 import { retentionWarnings, smallQuotaMessage } from "./settings-messages.ts";
 
 export type { SharedSettings };
 
-/** The sizes of a member from which its limits on the history follow. */
-export interface SizeLimits {
+/** The settings of a member from which its limits on the history follow. */
+export interface HistoryLimits extends HistoryPeriod {
   /** The history that its disk has room for. */
   readonly historyBytes: number;
   readonly quotaBytes: number;
@@ -27,7 +28,7 @@ export interface MemberSettingsDeps {
   readonly reports: MemberReports;
   readonly leaders: { readonly self: NodeId };
   readonly clock: Clock;
-  readonly timeouts: Pick<Timeouts, "peerMs">;
+  readonly timeouts: Pick<Timeouts, "peerMs" | "absenceMs">;
   /** This node's settings. */
   readonly sharedSettings: () => SharedSettings;
   readonly warn?: (line: string) => void;
@@ -35,7 +36,9 @@ export interface MemberSettingsDeps {
 
 /** How often the leader fetches the settings, unless a member is new or has another capacity. */
 const POLL_INTERVAL_MS = 5_000;
-const UNLIMITED: SizeLimits = {
+const ANY_AGE: HistoryPeriod = { ageMs: Number.MAX_SAFE_INTEGER, keepsSmallHistory: false };
+const UNLIMITED: HistoryLimits = {
+  ...ANY_AGE,
   historyBytes: Number.MAX_SAFE_INTEGER,
   quotaBytes: Number.MAX_SAFE_INTEGER,
 };
@@ -46,6 +49,8 @@ export class MemberSettings {
   #poll: { readonly term: Term; readonly at: Millis } | null = null;
   /** The term and the warnings of the latest poll that has ended. */
   #polled: { readonly term: Term; readonly warnings: readonly string[] } | null = null;
+  /** Since when this node has waited for the first report of a member. */
+  #awaitedSince = new Map<NodeId, Millis>();
 
   constructor(deps: MemberSettingsDeps) {
     this.#deps = deps;
@@ -59,6 +64,19 @@ export class MemberSettings {
   of(id: NodeId): SharedSettings | undefined {
     const { leaders, reports } = this.#deps;
     return id === leaders.self ? this.own : reports.reportOf(id)?.report.settings;
+  }
+
+  /**
+   * The settings that decide what may be deleted. Null while a member has never reported to this
+   * node. That wait is limited, because the member may be gone for good.
+   */
+  ofAllMembers(): readonly SharedSettings[] | null {
+    const { clock, reports, timeouts } = this.#deps;
+    const now = clock.now();
+    const unknown = reports.members.filter((id) => this.of(id) === undefined);
+    this.#awaitedSince = new Map(unknown.map((id) => [id, this.#awaitedSince.get(id) ?? now]));
+    const isWaiting = [...this.#awaitedSince.values()].some((at) => now - at < timeouts.absenceMs);
+    return isWaiting ? null : [...this.#all().values()];
   }
 
   /** Called by the leader in each round. Warns once in a term of each difference in retention. */
@@ -81,12 +99,14 @@ export class MemberSettings {
   }
 
   /** The largest limits of any member. They are infinite until the leader of `term` has asked. */
-  largestLimits(term: Term): SizeLimits {
+  largestLimits(term: Term): HistoryLimits {
     if (this.#polled?.term !== term) return UNLIMITED;
     const { reports } = this.#deps;
     const all = [...this.#all().values()];
     const capacities = reports.members.map((id) => reports.capacityOf(id)?.capacity.bytes ?? 0);
+    const complete = this.ofAllMembers();
     return {
+      ...(complete === null ? ANY_AGE : longestHistory(complete)),
       historyBytes: Math.max(0, ...all.map(({ historyBytesMax }) => historyBytesMax)),
       quotaBytes: Math.max(0, ...capacities),
     };

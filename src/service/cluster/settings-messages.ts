@@ -29,9 +29,6 @@ export function retentionWarnings(members: ReadonlyMap<NodeId, SharedSettings>):
     });
     if (new Set(values.map(({ value }) => value)).size === 1) return [];
     const list = values.map(({ id, value }) => `${id}: ${value}`).join(", ");
-    return (
-      `the members differ in ${flag} (${list}), so one may delete what the others would keep: ` +
-      "give all members the same value"
-    );
+    return `the members differ in ${flag} (${list}): give all members the same value`;
   });
 }

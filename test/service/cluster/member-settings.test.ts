@@ -6,8 +6,10 @@ import { KvStore } from "../../../src/core/kv/store.ts";
 import { configurationOf } from "../../../src/core/raft/membership.ts";
 import type { NodeId, Term } from "../../../src/core/raft/types.ts";
 import type { Millis } from "../../../src/lib/clock.ts";
+import { PeerCallError } from "../../../src/net/peer/sending/peer-link.ts";
 import { configFrom } from "../../../src/server/config/config.ts";
 import { sharedSettingsOf } from "../../../src/server/config/shared-settings.ts";
+import { backupRetentions } from "../../../src/service/cluster/longest-retention.ts";
 import { MemberReports } from "../../../src/service/cluster/member-reports.ts";
 import { MemberSettings } from "../../../src/service/cluster/member-settings.ts";
 
@@ -26,13 +28,20 @@ function settingsOf(
 function viewOf(own, third: object | Promise<never>) {
   const store = new KvStore();
   store.apply(encodeCommand({ type: "format", format: FORMAT }), 1);
-  const state = { now: 0, calls: 0, warnings: [] as string[], timers: [] as (() => void)[] };
+  const state = {
+    now: 0,
+    isDown: false,
+    calls: 0,
+    warnings: [] as string[],
+    timers: [] as (() => void)[],
+  };
   const deps = {
     node: { currentMembers: () => ({ configuration: configurationOf({ voters: IDS }) }) },
     store,
     calls: {
       report: async (id) => {
         state.calls += 1;
+        if (id === "n3" && state.isDown) throw new PeerCallError(id, "down", { sent: false });
         return id === "n3" ? third : { settings: own };
       },
     },
@@ -44,7 +53,7 @@ function viewOf(own, third: object | Promise<never>) {
         return () => {};
       },
     },
-    timeouts: { peerMs: 1_000 },
+    timeouts: { peerMs: 1_000, absenceMs: 60_000 },
     sharedSettings: () => own,
     warn: (line) => state.warnings.push(line),
   };
@@ -63,7 +72,7 @@ function viewOf(own, third: object | Promise<never>) {
     store.apply(encodeCommand({ type: "quota", bytes, isDiskLow }), 1);
     return (await settings.explainNoSpace(60_000 as Millis))?.message ?? null;
   };
-  return { settings, state, poll, refuse };
+  return { settings, reports, state, poll, refuse };
 }
 
 const BACKUPS = { backupTo: "/backups" };
@@ -100,6 +109,57 @@ test("a leader limits the history by the largest disk, and not before it has ask
   expect(settings.largestLimits(1 as Term).historyBytes).toBe(Number.MAX_SAFE_INTEGER);
   await poll();
   expect(settings.largestLimits(1 as Term).historyBytes).toBe(8 * GIB);
+});
+
+test.each([
+  [{}, { historySeconds: "3600" }, 3_600, true],
+  [{ historySeconds: "3600" }, { historySeconds: "1" }, 3_600, false],
+  [{ historySeconds: "1" }, {}, 300, true],
+  [{ historySeconds: "9" }, { historySeconds: "0" }, 9, false],
+  [{ historySeconds: "9" }, { autoCompaction: "periodic:8h" }, 9, false],
+])("a leader with %o beside %o keeps %i s of history", async (own, other, seconds, isSmallKept) => {
+  const { settings, poll } = viewOf(settingsOf(own), { settings: settingsOf(other) });
+  await poll();
+  expect(settings.largestLimits(1 as Term)).toMatchObject({
+    ageMs: 1_000 * seconds,
+    keepsSmallHistory: isSmallKept,
+  });
+});
+
+const MONTH = { settings: settingsOf({ historySeconds: "30d" }) };
+
+test("a leader waits a limited time for a member that has never reported", async () => {
+  const { settings, state, poll } = viewOf(settingsOf(), MONTH);
+  state.isDown = true;
+  for (let left = 12; left > 0; left--) {
+    await poll();
+    expect(settings.largestLimits(1 as Term)).toMatchObject({
+      ageMs: Number.MAX_SAFE_INTEGER,
+      historyBytes: 8 * GIB,
+    });
+  }
+  await poll();
+  expect(settings.largestLimits(1 as Term).ageMs).toBe(300_000);
+});
+
+test("a new leader keeps the history of a member that is down, by its last report", async () => {
+  const { settings, reports, state, poll } = viewOf(settingsOf(), MONTH);
+  await reports.refresh().done;
+  state.isDown = true;
+  for (let left = 20; left > 0; left--) await poll();
+  expect(settings.largestLimits(1 as Term).ageMs).toBe(30 * 86_400_000);
+});
+
+test("the reports tell which backups each member keeps", () => {
+  const members = [
+    { ...BACKUPS, backupKeep: "2", backupEvery: "90s" },
+    { ...BACKUPS, backupLogEvery: "0" },
+    { backupKeep: "99" },
+  ];
+  expect(backupRetentions(members.map((each) => settingsOf(each)))).toEqual([
+    { keep: 2, periodMs: 180_000 },
+    { keep: 28, periodMs: 0 },
+  ]);
 });
 
 const LARGE = settingsOf({ quotaBytes: "1GiB" });

@@ -1,4 +1,5 @@
 /** The settings of storage, memory and history. */
+import { HISTORY_SECONDS_DEFAULT } from "../../../service/cluster/longest-retention.ts";
 import { byteSize, compactionPolicy, durationInUnit, wholeNumber } from "../values.ts";
 import type { SettingsTable } from "./setting.ts";
 
@@ -54,8 +55,7 @@ export const history = {
     help:
       "Seconds to keep old revisions, or 0 to keep them until a client compacts them. " +
       "If this setting is not given, a small history is kept for a day instead.",
-    // Lets a watcher that was disconnected for a few minutes resume without missing events.
-    byDefault: "300",
+    byDefault: String(HISTORY_SECONDS_DEFAULT),
     parse: durationInUnit("s", 0, 366 * 86_400),
   },
   autoCompaction: {
