@@ -14,7 +14,7 @@ async function keptOf(minutes: number[], retentions): Promise<number[]> {
     names: async () => [],
     list: async () =>
       [...own, ...foreign].map(([name, minute]) => ({ name, at: minute * MINUTE, bytes: 1 })),
-    remove: async (name) => void expect(own.delete(name)).toBe(true),
+    remove: async (name) => expect(own.delete(name)).toBe(true),
   };
   const place = { target, cluster: "abcd", pause: async () => {} };
   await prune(place, retentions, { warn: expect.unreachable });
