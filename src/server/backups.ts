@@ -6,7 +6,7 @@ import type { BackupTarget } from "../backup/targets/target.ts";
 import { nodeClock } from "../lib/clock.nodejs.ts";
 import type { NodeReport } from "../net/peer/wire/report-codec.ts";
 import { nextSlice } from "../net/request/slices.ts";
-import { backupRetentions } from "../service/cluster/longest-retention.ts";
+import { backupRetentions } from "../service/backup-retention.ts";
 import type { Context } from "./context.ts";
 import type { NodeId } from "../core/raft/types.ts";
 import type { Config } from "./config/config.ts";

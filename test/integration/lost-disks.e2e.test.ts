@@ -234,7 +234,7 @@ test("in a cluster of two, a lone founder rejoins after a recovery, as it advise
   await cluster.ready();
   const n2 = await cluster.createJoiner("n2");
   n2.start();
-  await until("both are voters", async () => (await n2.status())?.voters.length === 2);
+  await until("both are voters", async () => (await n2.status())?.voters?.length === 2);
   await put(n2, "key", "precious");
   await lose(n1);
   await n1.start().waitForLog(/only one other voter.* quorate recover/);

@@ -1,5 +1,5 @@
 /** Removes old full backups, and the files of the log archive that only they have needed. */
-import type { BackupRetention } from "../../service/cluster/longest-retention.ts";
+import type { BackupRetention } from "../../service/backup-retention.ts";
 import { archiveFolder, byDate, comparePoints, type Listing } from "../layout/archive-format.ts";
 import { type ArchivePlace, list, placeBackups, soundBackups } from "../layout/archive-survey.ts";
 import type { PlacedBackup } from "../layout/backup-order.ts";

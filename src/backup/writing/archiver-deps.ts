@@ -4,7 +4,7 @@ import type { KvStore } from "../../core/kv/store.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/log.ts";
 import type { Backups, UploadClaim } from "../../service/backups.ts";
-import type { BackupRetention } from "../../service/cluster/longest-retention.ts";
+import type { BackupRetention } from "../../service/backup-retention.ts";
 import type { Origin } from "../layout/archive-format.ts";
 import type { LogSource } from "./archive-queue.ts";
 import type { BackupSettings } from "./archive-steps.ts";

@@ -1,6 +1,6 @@
 /** Runs one full backup or prune at a time, beside the ticks, so that the log is still archived. */
 import { assert } from "../../lib/assert.ts";
-import { backupRetentionOf } from "../../service/cluster/longest-retention.ts";
+import { backupRetentionOf } from "../../service/backup-retention.ts";
 import type { ArchivePlace } from "../layout/archive-survey.ts";
 import { reasonOf } from "../targets/target.ts";
 import { prune } from "./archive-pruning.ts";

@@ -1,5 +1,5 @@
 /**
- * Finds out whether etcd's v2 store still has keys of clients, from a snapshot and the log after it.
+ * Finds out whether etcd's v2 store still has keys of clients, from a snapshot and the later log.
  *
  * The log does not say which requests have failed. In doubt, a key therefore counts: every write
  * creates one, and only a delete without a condition removes one.

@@ -10,7 +10,7 @@ import type { Timeouts } from "../../lib/timeouts.ts";
 import type { SharedSettings } from "../../net/peer/wire/report-codec.ts";
 import { ServiceError } from "../../net/request/errors.ts";
 import { isMuchSmaller } from "./quota-lowering.ts";
-import { type HistoryPeriod, longestHistory } from "./longest-retention.ts";
+import { type HistoryPeriod, longestHistory } from "./longest-history.ts";
 import { type MemberCapacity, type MemberReports, REFRESH_INTERVAL_MS } from "./member-reports.ts";
 import { retentionWarnings, smallQuotaMessage } from "./settings-messages.ts";
 

@@ -9,7 +9,7 @@ import type { Millis } from "../../../src/lib/clock.ts";
 import { PeerCallError } from "../../../src/net/peer/sending/peer-link.ts";
 import { configFrom } from "../../../src/server/config/config.ts";
 import { sharedSettingsOf } from "../../../src/server/config/shared-settings.ts";
-import { backupRetentions } from "../../../src/service/cluster/longest-retention.ts";
+import { backupRetentions } from "../../../src/service/backup-retention.ts";
 import { MemberReports } from "../../../src/service/cluster/member-reports.ts";
 import { MemberSettings } from "../../../src/service/cluster/member-settings.ts";
 
