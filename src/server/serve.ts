@@ -18,6 +18,7 @@ import { damageAdvice } from "./bootstrap/diagnosis/at-start.ts";
 import { nodeDirectoryOf, prepareDataDirectory } from "./bootstrap/directory/data-directory.ts";
 import { choosePorts } from "./bootstrap/choose-ports.ts";
 import { listen, reserveAddresses, attachTlsOptions } from "./bootstrap/listen.ts";
+import { checkPortsOfNewMember } from "./bootstrap/new-member-ports.ts";
 import { ROLLBACK_REASON } from "../service/cluster/rollback-detection.ts";
 import { STOP_NOTICE_MS } from "./config/sizing.ts";
 import type { RunningServer } from "./process/lifetime.ts";
@@ -81,6 +82,7 @@ export function serve(options: StartOptions): Promise<RunningNode> {
 async function runStages(options: StartOptions): Promise<RunningNode> {
   const context = await createContext({ ...options, config: await choosePorts(options.config) });
   const { config, log } = context;
+  await checkPortsOfNewMember(config);
   const directory = await prepareDataDirectory(context);
   const { gate, clients } = await openClientPort(context);
   const releasePeerPort = await reserveAddresses(config.peerListen, "--peer-listen");
