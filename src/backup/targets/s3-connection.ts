@@ -17,6 +17,8 @@ export interface S3Connection {
     readonly httpAgent: http.Agent;
     readonly httpsAgent: https.Agent;
   };
+  /** Changes whenever the configuration file or the credentials file does. */
+  readonly profiles: string;
   /** The server that the profile names, or null. */
   readonly profileEndpoint: string | null;
   /** Whether the servers that the profile and the environment name must not be used. */
@@ -66,6 +68,7 @@ export async function s3ConnectionOf(
       httpAgent: prepare(new http.Agent(options), proxyEnv["http_proxy"]),
       httpsAgent: prepare(new https.Agent(options), proxyEnv["https_proxy"]),
     },
+    profiles: JSON.stringify(sections),
     profileEndpoint:
       endpoint && !ignoresConfiguredEndpoints ? endpointOf(endpoint, "the AWS profile") : null,
     ignoresConfiguredEndpoints,
