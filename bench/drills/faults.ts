@@ -16,7 +16,11 @@ const CROWD = { clients: 1_000, waves: 3 } as const;
 /** Long enough for several elections, and for a lock to need several renewals. */
 const SLOW_DISK_MS = 20_000;
 /** The limit also holds for `calmMs` before the burst, and after it. */
-const BURST = { cores: 0.1, clients: 64, calmMs: 5_000 } as const;
+const BURST = { clients: 64, calmMs: 5_000 } as const;
+/** The CPU limit of each node. */
+const CORES = Number(process.env["CORES"] || 0.1);
+/** Long enough for V8 to compile the code that the steady loads run. */
+const WARM_UP_MS = 60_000;
 
 interface Target {
   readonly cluster: ServerCluster;
@@ -33,6 +37,8 @@ export interface Fault {
   /** Whether the fault slows all members alike, so that a new leader would not help. */
   readonly slowsAll?: boolean;
   readonly options?: ClusterOptions;
+  /** How long the steady loads run before the fault, if longer than usual. */
+  readonly warmUpMs?: number;
   /** Returns why this machine cannot inject the fault, or null if it can. */
   missing?(): Promise<string | null>;
   inject(target: Target): Promise<void>;
@@ -55,6 +61,22 @@ function slowDisks(name: string, syncMs: number, slowsAll: boolean): Fault {
       await sleep(SLOW_DISK_MS);
       await Promise.all(injectors.map((injector) => injector.detach()));
     },
+  };
+}
+
+function cpuLimit(name: string): Fault {
+  return {
+    name,
+    slowsAll: true,
+    missing: cpuLimitMissing,
+    inject: ({ cluster, onOutcomes }) =>
+      withCpuLimit({ pids: cluster.pids, cores: CORES }, async () => {
+        await sleep(BURST.calmMs);
+        const finish = startGoLoad("burst", cluster.urls, BURST.clients);
+        await sleep(FAULT_MS);
+        onOutcomes(await finish());
+        await sleep(BURST.calmMs);
+      }),
   };
 }
 
@@ -123,17 +145,6 @@ export const FAULTS: readonly Fault[] = [
   },
   slowDisks("All disks slow, 0.7 s", 700, true),
   slowDisks("All disks slow, 2 s", 2_000, true),
-  {
-    name: "CPU limit, burst of writes",
-    slowsAll: true,
-    missing: cpuLimitMissing,
-    inject: ({ cluster, onOutcomes }) =>
-      withCpuLimit({ pids: cluster.pids, cores: BURST.cores }, async () => {
-        await sleep(BURST.calmMs);
-        const finish = startGoLoad("burst", cluster.urls, BURST.clients);
-        await sleep(FAULT_MS);
-        onOutcomes(await finish());
-        await sleep(BURST.calmMs);
-      }),
-  },
+  cpuLimit("CPU limit, new nodes"),
+  { ...cpuLimit("CPU limit, warm nodes"), warmUpMs: WARM_UP_MS },
 ];

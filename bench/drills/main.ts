@@ -59,7 +59,7 @@ async function drill(fault: Fault, cluster: ServerCluster, names: NameServer): P
   let outcomes: (readonly Outcome[])[];
   try {
     for (const [, start] of loads) stops.push(await start(urls));
-    await sleep(MARGIN_MS);
+    await sleep(fault.warmUpMs ?? MARGIN_MS);
     firstTerm = await cluster.term();
     const target = { cluster, leader: await cluster.leader(), names, onOutcomes };
     from = Date.now();
