@@ -18,6 +18,8 @@ const RETRY_MIN_MS = 100;
 const WAITED_MIN_MS = 1_000;
 /** Neither minimum exceeds this fraction of the timeout. */
 const TIME_LEFT_SHARE = 1 / 10;
+/** How long a renewal or a release waits for a connection, as a fraction of its timeout. */
+const URGENT_WAIT_SHARE = 1 / 8;
 /**
  * How long a write is retried after an attempt with an unknown outcome. This is half of the minimum
  * time for which the cluster retains idempotency keys.
@@ -100,8 +102,21 @@ export function retryDelayMs({ failures, call, timeoutMs }: PendingCall): number
 
 /** Describes the wait of the next attempt for a connection. */
 export function waitOf(pending: PendingCall): Wait {
-  const { signal, failures } = pending;
-  return { until: latestStartOf(pending), signal, isRetry: failures.length > 0 };
+  const { timeoutMs, signal, failures } = pending;
+  const longestMs = mayExceedLimit(pending) ? timeoutMs * URGENT_WAIT_SHARE : timeoutMs;
+  const until = Math.min(recentNow() + longestMs, latestStartOf(pending));
+  return { until, signal, isRetry: failures.length > 0 };
+}
+
+/**
+ * Whether the attempt starts after its wait, even without a free connection. With slow disks, the
+ * renewals of many locks would otherwise not fit into their TTL. A repeat beside a running attempt
+ * stays within the limit, and a suspend may have ended the call.
+ */
+export function mayExceedLimit(pending: PendingCall): boolean {
+  const { lane, endsAt } = pending;
+  if (lane !== "renewals" && lane !== "releases") return false;
+  return runningAttemptsOf(pending).length === 0 && recentNow() < endsAt;
 }
 
 export function runningAttemptsOf({ slow }: PendingCall): SlowAttempt[] {

@@ -14,6 +14,7 @@ import {
   latestRetryOf,
   latestStartOf,
   mayConnectAgain,
+  mayExceedLimit,
   mayReplaceAttempt,
   type PendingCall,
   retriesEndOf,
@@ -203,13 +204,16 @@ export class Caller {
       }
       const { queue } = route;
       const slot = queue === null ? null : (queue.take() ?? (await queue.wait(waitOf(pending))));
-      if (queue !== null && slot === null) {
+      if (queue !== null && slot === null && !mayExceedLimit(pending)) {
         failures.push(queueTimeoutError());
         break;
       }
       const turn = slot ?? route.node ?? this.#turn;
       pending.lastNode = turn;
-      const result = await this.#attemptUntilSlow(pending, turn, route);
+      const result = await this.#attemptUntilSlow(pending, turn, {
+        queue: slot === null ? null : queue,
+        pool: route.pool,
+      });
       if (result.kind === "succeeded") return result.body;
       const { error } = result;
       if (error.code === "UNREACHABLE") pending.unreachable.add(turn);

@@ -216,6 +216,18 @@ test("a renewal does not wait behind releases", async () => {
   expect(await lease.renew()).toMatchObject({ id: 7 });
 });
 
+test("renewals and releases that have waited for a while get further connections", async () => {
+  const node = await nodeThatHolds(/^(PUT|DELETE)/);
+  const client = clientOf({ endpoints: [node.url], ...PATIENT, maxConnections: 1 });
+  const [lease, lock] = [await client.leases.find(7), await client.lock("l", LASTING)];
+  void [many(1, () => lease.revoke()), many(1, () => lease.renew())];
+  await node.holds(2);
+  const calls = [lease.renew({ timeoutMs: 8_000 }), lock.release({ timeoutMs: 8_000 })];
+  await Promise.race([node.holds(4), ...calls]);
+  for (const response of node.held) respond(response, BODY);
+  await Promise.all(calls);
+});
+
 /** Only the client's own calls can set the time after which a call is slow. */
 function readerOf(url: string): (options: object) => Promise<unknown> {
   const caller = new Caller({ endpoints: [url], ...PATIENT });

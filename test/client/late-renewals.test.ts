@@ -64,7 +64,7 @@ test("a single endpoint gets one repeat, because it may be a load balancer", asy
   expect(await renewed).toEqual(GRANTED);
 });
 
-test("any number of late renewals open a limited number of connections", async () => {
+test("the repeats of late renewals stay within the limit on connections", async () => {
   const { urls, counts } = await silentNodes(3);
   const renew = renewer(urls, 4);
   for (let count = 0; count < 200; count++) void renew();
