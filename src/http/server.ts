@@ -6,9 +6,9 @@
  * 1. `Listener` (`src/net/listener/listener.ts`) accepts the connection, applies the connection
  *    limit and TLS, and detects the protocol. HTTP/1.1 goes to Fastify's server, and HTTP/2 to
  *    `src/net/http2`.
- * 2. Node.js parses the headers. `src/net/listener/pipelining.ts` makes connections take turns and
- *    keeps their writes in order, and `src/http/header-memory.ts` charges large headers to the
- *    memory budget.
+ * 2. Node.js parses the headers. In `src/net/listener`, `read-limit.ts` makes connections take
+ *    turns, and `pipelining.ts` keeps their writes in order. `src/http/header-memory.ts` charges
+ *    large headers to the memory budget.
  * 3. Fastify matches `/keys/*`, a wildcard because keys contain slashes. The `onRequest` hook in
  *    `checkRequests` checks the framing, client certificate, host, origin and method.
  * 4. `runHandlers` wraps every handler in the request layer. There, `HttpExchange`
