@@ -220,7 +220,8 @@ test("renewals and releases that have waited for a while get further connections
   const node = await nodeThatHolds(/^(PUT|DELETE)/);
   const client = clientOf({ endpoints: [node.url], ...PATIENT, maxConnections: 1 });
   const [lease, lock] = [await client.leases.find(7), await client.lock("l", LASTING)];
-  void [many(1, () => lease.revoke()), many(1, () => lease.renew())];
+  void many(1, () => lease.revoke());
+  void many(1, () => lease.renew());
   await node.holds(2);
   const calls = [lease.renew({ timeoutMs: 8_000 }), lock.release({ timeoutMs: 8_000 })];
   await Promise.race([node.holds(4), ...calls]);

@@ -6,6 +6,7 @@ import type { AddressInfo } from "node:net";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import { DEFAULT_CONNECTIONS_MAX } from "../../src/server/config/memory.ts";
+import { clientServerLimits } from "../../src/http/limits.ts";
 import { FairShares } from "../../src/lib/fair-shares.ts";
 import { TIMEOUT_MAX_MS } from "../../src/lib/timeouts.ts";
 import type { Lab } from "../service/lab.ts";
@@ -39,6 +40,23 @@ async function exchange(text: string): Promise<string> {
 }
 
 describe("an idle connection", () => {
+  let idleTimeoutMs: number;
+  let response: string;
+  beforeAll(async () => {
+    const request = once(site.app.server, "request");
+    const connection = await site.connect();
+    connection.send(`${GET}\r\n`);
+    const [{ socket }] = await request;
+    response = await connection.until(/"value"/);
+    await eventually(() => expect(socket.timeout).toBeGreaterThan(0));
+    idleTimeoutMs = socket.timeout;
+    socket.destroy();
+  });
+
+  test("has its timeout announced in each response", () => {
+    expect(response).toContain(`keep-alive: timeout=${idleTimeoutMs / 1_000 - 1}\r\n`);
+  });
+
   test.each([
     ["nginx", 60],
     ["AWS ALB", 60],
@@ -48,12 +66,12 @@ describe("an idle connection", () => {
     ["Google Cloud", 600],
     ["Envoy", 3_600],
   ])("outlasts the idle timeout of %s (%d s)", (_name, seconds) => {
-    expect(site.app.server.keepAliveTimeout).toBeGreaterThan(seconds * 1_000 + 10_000);
+    expect(idleTimeoutMs).toBeGreaterThan(seconds * 1_000 + 10_000);
   });
 
   test("stays open for over a minute before its first request", () => {
     expect(site.app.server.headersTimeout).toBeGreaterThan(60_000 + 10_000);
-    expect(site.app.server.timeout).toBeGreaterThan(TIMEOUT_MAX_MS + 10_000);
+    expect(clientServerLimits.socketTimeoutMs).toBeGreaterThan(TIMEOUT_MAX_MS + 10_000);
   });
 
   test.skipIf(process.platform !== "linux")("has TCP keepalive enabled", async () => {

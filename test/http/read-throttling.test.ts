@@ -4,7 +4,6 @@ import { connect, type Socket } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
 import { isRenewal } from "../../src/http/renewals.ts";
 import { PIPELINE_LIMITS } from "../../src/http/limits.ts";
-import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { limitPipelines } from "../../src/net/listener/pipelining.ts";
 import { limitReading } from "../../src/net/listener/read-limit.ts";
@@ -24,7 +23,7 @@ async function startServer({ connections, takesMs }) {
     served.push({ line: `${method} ${url}`, port: socket.remotePort, iteration });
     response.end();
   });
-  const scheduler = new Scheduler({ now: () => ms, defer: nodeClock.defer });
+  const scheduler = new Scheduler({ now: () => ms, defer: setImmediate });
   limitPipelines(server, { ...PIPELINE_LIMITS, isRenewal }, scheduler);
   limitReading(server, scheduler, isRenewal);
   const count = () => {

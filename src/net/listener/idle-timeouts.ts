@@ -53,7 +53,9 @@ export function sweepIdleConnections(server: Server, timeouts: IdleTimeouts): vo
   }
   server.timeout = 0;
   server.keepAliveTimeout = 0;
-  server.on("connection", (socket) => socket.once("close", () => busy.delete(socket)));
-  // The timeout for headers covers a connection until its first request.
+  server.on("connection", (socket) => {
+    socket.once("close", () => busy.delete(socket));
+    onUsed(socket);
+  });
   server.on("request", ({ socket }) => onUsed(socket));
 }
