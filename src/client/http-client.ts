@@ -36,6 +36,9 @@ export interface HttpRequest {
   readonly pool?: string | undefined;
 }
 
+/** As the `pool` of `request`: opens a connection for that request alone. */
+export const NEW_CONNECTION = "new connection";
+
 /** A successful response. */
 export interface HttpResponse {
   readonly status: number;
@@ -74,10 +77,13 @@ interface AgentOptions {
   readonly connector?: (options: never, done: never) => void;
 }
 
+/** Undefined is the default pool, and a symbol that of a single request. */
+type Pool = string | symbol | undefined;
+
 export class HttpClient {
   readonly #connect: Connector;
   /** By the name of their pool. */
-  readonly #agents = new Map<string | undefined, Agent>();
+  readonly #agents = new Map<Pool, Agent>();
   #isClosed = false;
   #hasConnected = false;
 
@@ -105,8 +111,9 @@ export class HttpClient {
     signal: AbortSignal,
   ): Promise<HttpResponse> {
     const options = { ...optionsFor(endpoint, request), signal, bodyTimeout: 0 };
+    const pool = request.pool === NEW_CONNECTION ? Symbol(NEW_CONNECTION) : request.pool;
     try {
-      const response = await this.#agentOf(request).request(options);
+      const response = await this.#agentOf(pool).request(options);
       const body = await response.body.text();
       // undici frees the connection in the next turn. An earlier request would open a second one.
       // Unlike `setImmediate`, this is not replaced by a test's fake timers.
@@ -114,6 +121,11 @@ export class HttpClient {
       return { status: checkedStatus(response, body), body };
     } catch (error) {
       throw asQuorateError(endpoint, error, signal);
+    } finally {
+      if (typeof pool === "symbol") {
+        void this.#agents.get(pool)?.destroy();
+        this.#agents.delete(pool);
+      }
     }
   }
 
@@ -125,7 +137,7 @@ export class HttpClient {
       bodyTimeout: STREAM_IDLE_TIMEOUT_MS,
     };
     try {
-      const response = await this.#agentOf(request).request(options);
+      const response = await this.#agentOf(request.pool).request(options);
       if (response.statusCode !== 200) checkedStatus(response, await response.body.text());
       checkedStatus(response, "");
       const { headers, body } = response;
@@ -147,7 +159,7 @@ export class HttpClient {
     const timeouts = { headersTimeout: SILENCE_MAX_MS, bodyTimeout: SILENCE_MAX_MS };
     const options = { ...optionsFor(endpoint, request), signal, ...timeouts };
     try {
-      const { statusCode: status, body } = await this.#agentOf(request).request(options);
+      const { statusCode: status, body } = await this.#agentOf(request.pool).request(options);
       return { status, chunks: chunksOf(endpoint, body, signal) };
     } catch (error) {
       throw asQuorateError(endpoint, error, signal);
@@ -160,7 +172,7 @@ export class HttpClient {
     await Promise.all([...this.#agents.values()].map((agent) => agent.destroy()));
   }
 
-  #agentOf({ pool }: HttpRequest): Agent {
+  #agentOf(pool: Pool): Agent {
     if (this.#isClosed) throw new Error("the client is closed");
     const known = this.#agents.get(pool);
     if (known !== undefined) return known;

@@ -2,6 +2,7 @@
 import { type PendingCall, runningAttemptsOf } from "./attempts.ts";
 import type { OwnConnection } from "./call.ts";
 import { ConnectionQueue } from "./connection-queue.ts";
+import { NEW_CONNECTION } from "./http-client.ts";
 
 export interface LanesOptions {
   /** The limit on the connections of the ordinary lane to each node. */
@@ -67,29 +68,24 @@ export class Lanes {
 
   #routeOfRenewal(pending: PendingCall): Route | null {
     const { ownConnection, failures } = pending;
-    const isRepeat = runningAttemptsOf(pending).length > 0;
-    const firstNode = failures.length === 0 ? ownConnection?.node : undefined;
-    const node = isRepeat ? this.#nodeForRepeat(pending) : firstNode;
-    if (node === null) return null;
-    if (ownConnection !== undefined) return { queue: null, node, pool: ownConnection.pool };
-    if (!isRepeat) return { queue: this.#queueOf("renewals"), pool: "renewals" };
-    // If the connection of the first attempt is dead, the others in its pool may be dead too.
-    const pool = `repeated renewals at ${node}`;
-    return { queue: this.#queueOf(pool, node), pool };
+    if (runningAttemptsOf(pending).length > 0) return this.#routeOfRepeat(pending);
+    if (ownConnection === undefined) return { queue: this.#queueOf("renewals"), pool: "renewals" };
+    const node = failures.length === 0 ? ownConnection.node : undefined;
+    return { queue: null, node, pool: ownConnection.pool };
   }
 
   /**
-   * The next node without a running attempt. A second attempt would only add to the load of a slow
-   * node. A single endpoint still gets one, because it may be a load balancer, and because nothing
-   * else would replace a dead connection.
+   * A renewal is repeated at the next node without a running attempt, because a second one would
+   * only add to the load of a slow node. A single endpoint may be a load balancer with any number
+   * of nodes. If the first connection is dead, so may be all that are open.
    */
-  #nodeForRepeat(pending: PendingCall): number | null {
+  #routeOfRepeat(pending: PendingCall): Route | null {
     const { nodeCount } = this.#options;
-    const running = runningAttemptsOf(pending);
-    if (nodeCount === 1) return running.length === 1 ? 0 : null;
+    const running = nodeCount === 1 ? [] : runningAttemptsOf(pending);
     for (let step = 1; step <= nodeCount; step++) {
       const next = (pending.lastNode + step) % nodeCount;
-      if (running.every(({ node }) => node !== next)) return next;
+      if (running.some(({ node }) => node === next)) continue;
+      return { queue: this.#queueOf(`repeated renewals at ${next}`, next), pool: NEW_CONNECTION };
     }
     return null;
   }

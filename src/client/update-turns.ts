@@ -24,19 +24,30 @@ export class UpdateTurns {
     this.#closed = closed;
   }
 
-  /** Runs `update` after the key's earlier updates. Rejects without it if the wait ends first. */
-  async run<T>(key: string, limits: TurnLimits, update: () => Promise<T>): Promise<T> {
+  /**
+   * Runs `update` after the key's earlier updates. Rejects without it if the wait ends first. The
+   * turn lasts until `update` settles or calls `endTurn`.
+   */
+  async run<T>(
+    key: string,
+    limits: TurnLimits,
+    update: (endTurn: () => void) => Promise<T>,
+  ): Promise<T> {
     const entry = this.#keys.get(key) ?? { queue: new ConnectionQueue(1, () => 0), updates: 0 };
     this.#keys.set(key, entry);
     entry.updates += 1;
     let turn: number | null = null;
+    const endTurn = (): void => {
+      if (turn !== null) entry.queue.release(turn);
+      turn = null;
+    };
     try {
       turn = entry.queue.take() ?? (await this.#wait(entry.queue, limits));
-      if (turn !== null) return await update();
+      if (turn !== null) return await update(endTurn);
       limits.signal?.throwIfAborted();
       throw this.#closed.aborted ? closedError("not_applied") : turnTimeoutError(key);
     } finally {
-      if (turn !== null) entry.queue.release(turn);
+      endTurn();
       entry.updates -= 1;
       if (entry.updates === 0) this.#keys.delete(key);
     }

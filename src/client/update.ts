@@ -45,6 +45,11 @@ export interface Codec<T> {
 
 /** The longest backoff as a fraction of the timeout, so that a short one allows many attempts. */
 const BACKOFF_SHARE = 1 / 10;
+/**
+ * After this long in `change`, an update lets the next one begin, because it may hang or wait for
+ * that very update. The condition of its put still prevents a lost change.
+ */
+const CHANGE_TURN_MS = 1_000;
 
 /**
  * Finds a JSON number with many digits or a large exponent. A double holds all others exactly. It
@@ -85,7 +90,20 @@ export async function updateKey<T>(
   expiryFieldsOf({ ttlMs, lease });
   const limits = { signal, ttlMs, lease, timeoutMs, endsAt: now() + timeoutMs };
   const wait = { until: latestStartOf(limits), signal };
-  return await turns.run(key, wait, () => retryConflicts(caller, update, limits));
+  return await turns.run(key, wait, (endTurn) => {
+    return retryConflicts(caller, { ...update, change: withTurnLimit(change, endTurn) }, limits);
+  });
+}
+
+function withTurnLimit<T>(change: Change<T>, endTurn: () => void): Change<T> {
+  return async (current) => {
+    const timer = setTimeout(endTurn, CHANGE_TURN_MS);
+    try {
+      return await change(current);
+    } finally {
+      clearTimeout(timer);
+    }
+  };
 }
 
 async function retryConflicts<T>(

@@ -54,14 +54,26 @@ test("a late renewal passes a node that refuses connections", async () => {
   expect(counts()).toEqual([1]);
 });
 
-test("a single endpoint gets one repeat, because it may be a load balancer", async () => {
-  const { urls, held, counts } = await silentNodes(1);
+test("a single endpoint gets every repeat, because it may be a load balancer", async () => {
+  const { urls, held } = await silentNodes(1);
   const renewed = renewer(urls)();
-  await until("the repeat has arrived", () => held[0].length === 2);
-  await sleep(10 * HEDGE_MS);
-  expect(counts()).toEqual([2]);
-  respond(held[0][1], GRANTED);
+  await until("three repeats have arrived", () => held[0].length >= 4);
+  respond(held[0][3], GRANTED);
   expect(await renewed).toEqual(GRANTED);
+});
+
+test.each([1, 3])("a renewal outlasts drops of all connections to %i nodes", async (count) => {
+  const [seen, dropped] = [new Set(), new Set()];
+  const handle = (response) => {
+    seen.add(response.socket);
+    if (!dropped.has(response.socket)) respond(response, GRANTED);
+  };
+  const renew = renewer(await Promise.all(Array.from({ length: count }, () => serve(handle))));
+  for (let drops = 0; drops < 5; drops++) {
+    await Promise.all(Array.from({ length: 10 }, renew));
+    for (const socket of seen) dropped.add(socket);
+    expect(await renew()).toEqual(GRANTED);
+  }
 });
 
 test("the repeats of late renewals stay within the limit on connections", async () => {

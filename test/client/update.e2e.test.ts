@@ -47,20 +47,36 @@ test("the wait for a turn ends with the timeout, the signal or the client", asyn
   const first = failureOf(own.update("held", () => (isRunning.resolve(), mayEnd.promise)));
   await isRunning.promise;
   const change = vi.fn(append);
-  const late = await failureOf(own.update("held", change, { timeoutMs: 50 }));
-  expect(late).toMatchObject({ code: "NO_ANSWER", outcome: "not_applied" });
-  expect(late.message).toContain('"held"');
   const controller = new AbortController();
   const aborted = own.update("held", change, { signal: controller.signal });
+  const closed = failureOf(own.update("held", change));
   controller.abort(new Error("stop"));
   await expect(aborted).rejects.toThrow("stop");
-  expect(await own.update("not held", append)).toMatchObject({ value: "x" });
-  const closed = failureOf(own.update("held", change));
+  const late = await failureOf(own.update("held", change, { timeoutMs: 50 }));
   await own.close();
+  expect(late).toMatchObject({ code: "NO_ANSWER", outcome: "not_applied" });
+  expect(late.message).toContain('"held"');
   expect(await closed).toMatchObject({ code: "CLOSED", outcome: "not_applied" });
   mayEnd.resolve("x");
   await first;
   expect(change).not.toHaveBeenCalled();
+});
+
+test("a change that never ends does not block its key", async () => {
+  void client.update("hung", () => new Promise(() => {}));
+  expect(await client.update("hung", append)).toMatchObject({ value: "x" });
+});
+
+test("two changes may update each other's keys", async () => {
+  const nested = (key, other) => {
+    const change = vi.fn(append).mockImplementationOnce(async (value) => {
+      await client.update(other, append);
+      return append(value);
+    });
+    return client.update(key, change);
+  };
+  await Promise.all([nested("left", "right"), nested("right", "left")]);
+  expect([await valueOf("left"), await valueOf("right")]).toEqual(["xx", "xx"]);
 });
 
 test("an update that fails passes its turn on", async () => {
