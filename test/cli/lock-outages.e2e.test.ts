@@ -59,6 +59,14 @@ test("a program that was stopped counts as failed, also if the lock is renewed",
   });
 });
 
+test("the command ends with its lock, without a long attempt to release it", async () => {
+  const { holder } = await cutOffHolder("ends", WORK, ["--ttl", "3s"]);
+  expect(await holder.ended).toMatchObject({
+    code: 5,
+    stderr: expect.not.stringContaining("released"),
+  });
+});
+
 const OUTAGES = {
   "a killed leader": async () => (await cluster.leader()).kill(),
   "a frozen leader": async () => (await cluster.leader()).process.signal("SIGSTOP"),

@@ -38,7 +38,7 @@ export class LockGuard {
   constructor({ lock, ttlMs }: HeldLock, tree: ProcessTree, graceMs: number | undefined) {
     this.#lock = lock;
     this.#tree = tree;
-    this.#cleanupMs = Math.min(ttlMs * CLEANUP_SHARE, CLEANUP_MAX_MS);
+    this.#cleanupMs = Math.min(ttlMs * CLEANUP_SHARE, CLEANUP_MAX_MS, graceMs ?? CLEANUP_MAX_MS);
     this.#graceMs = graceMs;
     lock.signal.addEventListener("abort", () => this.#stop(), { signal: this.#closed.signal });
     void this.#stopBeforeExpiry();

@@ -28,7 +28,7 @@ interface LockFlags extends CommonOptions {
 
 const TTL_DEFAULT_MS = 10_000;
 const WAIT_DEFAULT_MS = 60_000;
-/** How long a release continues after a signal. A healthy cluster completes it in that time. */
+/** The time for a release after a signal or a failed renewal. A healthy cluster needs less. */
 const RELEASE_GRACE_MS = 2_000;
 /** The limit of the client library, which appends a unique ID. */
 const OWNER_CHARS_MAX = 200;
@@ -76,7 +76,7 @@ export function addLockCommand(program: Command): void {
     )
     .option(
       "--grace <time>",
-      "how long to wait before SIGKILL (default: until the lock is about to expire)",
+      "how long to wait before SIGKILL (default: no limit while the lock is renewed)",
       durationParser({ minMs: 0, maxMs: UNIT_MS.d }),
     );
   withCommonOptions(command)
@@ -151,16 +151,25 @@ export async function lockAndRun(
     const lock = await client.lock(name, { owner, ttlMs: ttl, waitMs: wait, signal });
     const guard = { QUORATE_LOCK_TOKEN: String(lock.token), QUORATE_LOCK_KEY: lock.guard.key };
     const env = { ...environment, ...guard };
+    let isStopped = false;
     try {
       signal.throwIfAborted();
       return await runProgram(words, { env, warn, held: { lock, ttlMs: ttl }, graceMs: grace });
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
+      isStopped = true;
       const text = `${error.message}; check whether the program left partial work`;
       throw new CommandError(text, EXIT.lockLost);
     } finally {
-      if (!lock.signal.aborted) await release(lock, session);
+      if (!lock.signal.aborted) await (isStopped ? releaseBriefly(lock) : release(lock, session));
     }
+  });
+}
+
+/** After failed renewals, the cluster probably does not respond, so a failure is not reported. */
+async function releaseBriefly(lock: Lock): Promise<void> {
+  await lock.release({ timeoutMs: RELEASE_GRACE_MS }).catch((error: unknown) => {
+    if (!(error instanceof QuorateError)) throw error;
   });
 }
 
