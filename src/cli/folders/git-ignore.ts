@@ -26,6 +26,8 @@ export const RULES_FILE = ".gitignore";
 /** On macOS, Git ignores case and composes accents by default. */
 const IS_MAC = process.platform === "darwin";
 const OPTIONS = { ignorecase: IS_MAC, allowRelativePaths: true } as const;
+/** A pattern such as `*` or `/*`, which names nothing in particular. */
+const CATCH_ALL = /^[*/]+ *\r?$/;
 
 /** Returns the content that replaces a rules file on disk, or null. */
 export type ReplacedFile = (name: string) => Uint8Array | null;
@@ -79,11 +81,18 @@ export class GitIgnore {
 
 /** The patterns of one file. */
 class Rules {
+  readonly #text: string;
   readonly #patterns: Ignore;
   readonly #byDepth = new Map<number, Ignore>();
 
   constructor(text: string) {
+    this.#text = text;
     this.#patterns = ignore(OPTIONS).add(textToByteString(text));
+  }
+
+  withoutCatchAll(): Rules {
+    const lines = this.#text.split("\n").filter((line) => !CATCH_ALL.test(line));
+    return new Rules(lines.join("\n"));
   }
 
   /** Whether the last pattern that matches the path itself ignores it. Null if none matches. */
@@ -123,7 +132,8 @@ function descend(scopes: readonly Scope[], subfolder: string): Scope[] {
 
 /**
  * Collects the rules from the top of the repository down to the folder. If they ignore the folder
- * itself, such as the output of a build, they apply as if they were in the folder.
+ * itself, such as the output of a build, they apply as if they were in the folder. A pattern that
+ * ignores everything, as in a repository of dotfiles, is then left out.
  */
 function outerScopesOf(folder: Folder): Scope[] {
   const real = realpathSync.native(folder.pathOf(""), "latin1");
@@ -141,7 +151,8 @@ function outerScopesOf(folder: Folder): Scope[] {
     scopes = descend(scopes, `${segment}/`);
     path += `${segment}/`;
   }
-  return isIgnored ? scopes.map(({ rules }) => ({ rules, path: "" })) : scopes;
+  if (!isIgnored) return scopes;
+  return scopes.map(({ rules }) => ({ rules: rules.withoutCatchAll(), path: "" }));
 }
 
 /** The rules that begin in the folder at `path`. */

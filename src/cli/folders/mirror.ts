@@ -11,7 +11,7 @@ import { RULES_FILE } from "./git-ignore.ts";
 import { KeyTree } from "./key-tree.ts";
 import { isFolderName, problemOfName, segmentsOf, type SkipReason } from "./names.ts";
 import { type ApplyOptions, applyPlan, removalsOf } from "./pull-apply.ts";
-import { ignoredAroundPull, withRulesKept } from "./pull-ignored.ts";
+import { RulesAroundPull } from "./pull-ignored.ts";
 import { planPull, type PullPlan } from "./pull-plan.ts";
 import { STAGING_PATH_BYTES } from "./staging.ts";
 
@@ -28,7 +28,12 @@ export type WriteOptions = Pick<ApplyOptions, "beforeChange" | "onDeleted" | "si
 /** The longest path, with its final NUL. */
 const PATH_BYTES_MAX = process.platform === "linux" ? 4_096 : 1_024;
 /** These depend on the folder, so the keys are tried again in each round. */
-const PASSING_REASONS: ReadonlySet<SkipReason> = new Set(["in_the_way", "protected", "collision"]);
+const PASSING_REASONS: ReadonlySet<SkipReason> = new Set([
+  "in_the_way",
+  "protected",
+  "drops_rule",
+  "collision",
+]);
 
 export class Mirror {
   readonly #options: MirrorOptions;
@@ -66,8 +71,6 @@ export class Mirror {
     }
     if (ofName !== null) return;
     this.#tree.set(name, problem === null && typeof value !== "string" ? value : null);
-    // Whether a rules file may be deleted depends on all files below it.
-    if (value === null && segmentsOf(name).at(-1) === RULES_FILE) this.#changed = null;
     this.#changed?.add(name);
   }
 
@@ -75,7 +78,10 @@ export class Mirror {
   plan(): PullPlan {
     const { folder, deletes, includesIgnored, isExcluded } = this.#options;
     const isSpared = (name: string): boolean => this.#unwritten.has(name) || isExcluded(name);
-    const isIgnored = includesIgnored ? () => false : ignoredAroundPull(folder, this.#tree);
+    const rules = new RulesAroundPull(folder, this.#tree);
+    const isIgnored = (name: string): boolean => !includesIgnored && rules.ignores(name);
+    // Whether a rules file may be changed or deleted depends on all files below it.
+    if (deletes && [...(this.#changed ?? [])].some(isRulesFile)) this.#changed = null;
     if (folder.identity() !== this.#identity) {
       this.#changed = null;
       this.#verified.clear();
@@ -83,7 +89,7 @@ export class Mirror {
     const [verified, progress] = [this.#verified, this.#progress];
     try {
       const options = { folder, deletes, isSpared, isIgnored, verified, progress };
-      return withRulesKept(planPull(this.#tree.root, this.#changed, options));
+      return rules.keptIn(planPull(this.#tree.root, this.#changed, options));
     } finally {
       progress.end();
     }
@@ -137,6 +143,10 @@ export class Mirror {
 function problemOfValue(name: string, value: Uint8Array | LockReason): SkipReason | null {
   if (typeof value === "string") return value;
   return isFolderName(name) && value.length > 0 ? "folder_value" : null;
+}
+
+function isRulesFile(name: string): boolean {
+  return segmentsOf(name).at(-1) === RULES_FILE;
 }
 
 function withoutSlash(name: string): string {

@@ -17,6 +17,7 @@ export const SKIP_REASONS = {
   has_children: "other keys need its name for a folder",
   in_the_way: "a link, file or folder is in its way, which only --delete removes",
   protected: "something that --delete never removes is in its way",
+  drops_rule: "it stops ignoring a local file: move that file, or add --include-ignored",
   collision: "this file system does not tell its name from another one",
 } as const;
 

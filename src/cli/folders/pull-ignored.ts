@@ -2,24 +2,48 @@
 import { type Folder, parentOf } from "./folder.ts";
 import { GitIgnore, RULES_FILE } from "./git-ignore.ts";
 import type { KeyTree } from "./key-tree.ts";
-import type { PullPlan } from "./pull-plan.ts";
+import type { PullPlan, Write } from "./pull-plan.ts";
 
-/** Whether Git ignores a name before or after the pull, which may bring other rules. */
-export function ignoredAroundPull(folder: Folder, keys: KeyTree): (name: string) => boolean {
-  const before = new GitIgnore(folder);
-  const after = new GitIgnore(folder, (name) => keys.get(name));
-  return (name) => before.ignores(name) || after.ignores(name);
+/** The rules of Git before and after one pull, which may bring other rules. */
+export class RulesAroundPull {
+  readonly #before: GitIgnore;
+  readonly #after: GitIgnore;
+
+  constructor(folder: Folder, keys: KeyTree) {
+    this.#before = new GitIgnore(folder);
+    this.#after = new GitIgnore(folder, (name) => keys.get(name));
+  }
+
+  ignores(name: string): boolean {
+    return this.#before.ignores(name) || this.#after.ignores(name);
+  }
+
+  /** Keeps the rules that ignore each spared entry. Without them, the next pull would delete it. */
+  keptIn(plan: PullPlan): PullPlan {
+    const needed = rulesFilesAbove(plan.ignored);
+    const frozen = rulesFilesAbove(plan.ignored.filter((name) => !this.#after.ignores(name)));
+    const nameOf = ({ entries }: Write): string => entries[0]?.name ?? "";
+    const skipped = new Map(plan.skipped);
+    for (const name of plan.writes.map(nameOf)) {
+      if (frozen.has(name)) skipped.set(name, "drops_rule");
+    }
+    return {
+      ...plan,
+      skipped,
+      writes: plan.writes.filter((write) => !frozen.has(nameOf(write))),
+      keptRules: plan.removals.map(({ name }) => name).filter((name) => needed.has(name)),
+      removals: plan.removals.filter(({ name }) => !needed.has(name)),
+    };
+  }
 }
 
-/** Keeps the rules files above each spared entry. Without them, the next pull would delete it. */
-export function withRulesKept(plan: PullPlan): PullPlan {
-  const needed = new Set<string>();
-  for (let name of plan.ignored) {
+function rulesFilesAbove(names: readonly string[]): ReadonlySet<string> {
+  const files = new Set<string>();
+  for (let name of names) {
     do {
       name = parentOf(name);
-      needed.add(name + RULES_FILE);
+      files.add(name + RULES_FILE);
     } while (name !== "");
   }
-  const keptRules = plan.removals.map(({ name }) => name).filter((name) => needed.has(name));
-  return { ...plan, keptRules, removals: plan.removals.filter(({ name }) => !needed.has(name)) };
+  return files;
 }

@@ -14,6 +14,8 @@ export interface FolderContent {
   readonly files: ReadonlyMap<string, Buffer>;
   /** The names of the folders, with their trailing slashes. */
   readonly folders: ReadonlySet<string>;
+  /** For each file that is read through a link, the name of its target in the folder. */
+  readonly targets: ReadonlyMap<string, string>;
 }
 
 export interface SourceOptions {
@@ -52,6 +54,7 @@ class FolderReader {
   readonly #options: SourceOptions;
   readonly #files = new Map<string, Buffer>();
   readonly #folders = new Set<string>();
+  readonly #targets = new Map<string, string>();
   /** The real paths of the folders that are being read, from the outermost one. */
   readonly #open: string[] = [];
   #totalBytes = 0;
@@ -67,7 +70,7 @@ class FolderReader {
     } catch (error) {
       throw this.#folder.failure("read", "", error);
     }
-    return { files: this.#files, folders: this.#folders };
+    return { files: this.#files, folders: this.#folders, targets: this.#targets };
   }
 
   #readFolder(parent: string, real: string): void {
@@ -145,6 +148,8 @@ class FolderReader {
     const bytes = readWholeFile(Buffer.from(real, "latin1"), size);
     if (bytes === null) throw this.#folder.refusal(name, "has changed while it was read");
     this.#files.set(name, bytes);
+    const target = real.slice(this.#open[0]?.length);
+    if (target !== name) this.#targets.set(name, target);
     this.#totalBytes += size;
     progress.show(`reading ${pluralize(this.#files.size, "file")}`);
   }

@@ -1,5 +1,5 @@
 /** `pull --delete` spares the files that Git ignores, which have no other copy. */
-import { existsSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
@@ -88,4 +88,38 @@ test("a watch names a file once, and keeps its rules after their key is deleted"
   await expect.poll(() => watching.stderr).toContain(`kept ${folder}/.gitignore`);
   expect(watching.stderr.match(/kept \S+\.env/g)).toHaveLength(1);
   expect(filesOf(folder)).toMatchObject({ ...rules, ".env": "secret" });
+});
+
+test.each<[string, Files, Files]>([
+  ["drops the rule", { "config/.gitignore": ".env" }, { ".gitignore": "*.log" }],
+  ["negates the rule", { ".gitignore": ".env" }, { "sub/.gitignore": "!.env" }],
+])("a .gitignore that %s of a spared file is skipped", async (_, files, keys) => {
+  const { folder, pull } = await prepare({ ...files, "config/sub/.env": "secret" }, keys);
+  for (const flags of [["--dry-run"], [], []]) {
+    const { code, stdout } = await pull(...flags);
+    expect([code, stdout]).toEqual([6, expect.stringContaining(".gitignore")]);
+    expect(filesOf(folder)["sub/.env"]).toBe("secret");
+  }
+  expect((await pull("--include-ignored")).code).toBe(0);
+  expect(filesOf(folder)).toEqual({ ...KEYS, ...keys });
+});
+
+test("a .gitignore is updated if it still ignores the spared files", async () => {
+  const keys = { ".gitignore": "*.env" };
+  const files = { "config/.gitignore": ".env\n*.log", "config/.env": "secret" };
+  const { folder, pull } = await prepare(files, keys);
+  expect((await pull()).code).toBe(0);
+  expect(filesOf(folder)).toEqual({ ...KEYS, ...keys, ".env": "secret" });
+});
+
+test("a watch drops the rule of a spared file only when that file is gone", async () => {
+  const rules = { ".gitignore": ".env" };
+  const { prefix, folder, args } = await prepare({ "config/.env": "secret" }, rules);
+  await cli.start([...args, "--watch"]).printed("revision");
+  await setKeys(cli, prefix, { ".gitignore": "*.log", "db.conf": "2" });
+  await expect.poll(() => filesOf(folder)["db.conf"]).toBe("2");
+  expect(filesOf(folder)).toMatchObject({ ...rules, ".env": "secret" });
+  rmSync(join(folder, ".env"));
+  await setKeys(cli, prefix, { "db.conf": "3" });
+  await expect.poll(() => filesOf(folder)[".gitignore"]).toBe("*.log");
 });

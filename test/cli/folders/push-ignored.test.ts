@@ -1,4 +1,5 @@
 /** A push refuses the files that Git ignores. */
+import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
@@ -70,4 +71,28 @@ test.each(["config", "build"])("the rules at the top of a checkout apply in %s",
 test("outside a checkout, a .gitignore above the folder does not apply", async () => {
   const parent = folderOf({ ".gitignore": "build/\n*.conf", "build/site.conf": "1" });
   expect((await push(join(parent, "build"))).names).toEqual(["site.conf"]);
+});
+
+test.each(["*", "/*", "**/*", "*\r"])(
+  "%j leaves a folder that it ignores pushable",
+  async (all) => {
+    const files = { "app/config/.env": "secret", "app/config/sub/site.conf": "1" };
+    const home = folderOf({ ".git/HEAD": "", ".gitignore": `${all}\n!/.bashrc\n.env`, ...files });
+    const folder = join(home, "app/config");
+    expect(await push(folder)).toMatchObject({ code: 3, names: [] });
+    expect((await push(folder, "--exclude", ".env")).names).toEqual(["sub/site.conf"]);
+  },
+);
+
+test.each([
+  ["app.conf", "private/key"],
+  ["current", "private"],
+])("the link %s does not push the ignored files of %s", async (link, target) => {
+  const folder = folderOf({ ".gitignore": "/private/", "private/key": "secret" });
+  symlinkSync(target, join(folder, link));
+  expect(await push(folder, "--exclude", "/private")).toEqual({
+    code: 3,
+    stderr: expect.stringContaining(link),
+    names: [],
+  });
 });
