@@ -1,6 +1,8 @@
 /** States what `quorate import etcd` may touch in a cluster that already serves other teams. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { clientOf, LONG_TIMEOUT } from "../client/fixtures.ts";
+import { type Fault, faultyLink } from "../support/faulty-link.ts";
 import { changesBetween, factsOf, runAll } from "./cluster-facts.ts";
 import { CliFixture } from "./fixture.ts";
 
@@ -146,4 +148,69 @@ test("two prefixes that share a lease can be imported one after the other", asyn
   });
   expect((await copy(...PREFIX)).code).toBe(0);
   expect(await copy("--prefix", "web/")).toMatchObject({ code: 0, touched: ["key web/leased"] });
+});
+
+/** Follows the prefix through a link that calls `onLeaseRead` for each read of a lease. */
+async function followThrough(onLeaseRead: () => Fault | Promise<Fault>) {
+  const { source, target, client, command } = await twoClusters({ ours: ["put payroll/a 1"] });
+  const link = await faultyLink(target.endpoints, ({ url = "" }) =>
+    url.includes("/lease") ? onLeaseRead() : undefined,
+  );
+  const running = target.start([...command, ...PREFIX, "--follow", "-e", link.url]);
+  await running.printed('"copied"');
+  const addLeases = async (count: number) => {
+    for (let id = 1; id <= count; id++) {
+      await runAll(source, "lease grant 1h", `put shop/leased/${id} 1 --lease ${id}`);
+    }
+  };
+  const finish = async () => {
+    running.signal("SIGINT");
+    return await running.ended;
+  };
+  return { client, addLeases, finish };
+}
+
+test("--follow outlasts an outage of the target at a new lease", async () => {
+  let reads = 0;
+  const { client, addLeases, finish } = await followThrough(() =>
+    ++reads <= 20 ? "refuse" : undefined,
+  );
+  await addLeases(1);
+  expect((await finish()).code).toBe(0);
+  expect(await client.get("shop/leased/1")).not.toBeNull();
+});
+
+test("--follow checks a burst of new leases together", async () => {
+  const written = Promise.withResolvers<void>();
+  const reads = { open: 0, peak: 0 };
+  const { addLeases, finish } = await followThrough(async () => {
+    reads.peak = Math.max(reads.peak, ++reads.open);
+    await written.promise;
+    await sleep(200);
+    reads.open--;
+  });
+  await addLeases(10);
+  written.resolve();
+  expect((await finish()).code).toBe(0);
+  expect(reads.peak).toBeGreaterThan(1);
+});
+
+test("a copy through the gateway refuses only the leases of another team", async () => {
+  const { source, target, client } = await twoClusters({
+    theirs: [
+      ...["lease grant 1h", "put shop/leased 1 --lease 1"],
+      ...["lease grant 1h", "put web/leased 1 --lease 2", "put api/leased 1 --lease 2"],
+    ],
+    ours: ["lease grant 1h", "put payroll/a 1 --lease 1"],
+  });
+  // This proxy has no HTTP/2.
+  const { url } = await faultyLink(source.endpoints, () => undefined);
+  const copy = (prefix: string) => {
+    return target.call(["import", "etcd", "--from", url, "--prefix", prefix, "--timeout", "2s"]);
+  };
+  const before = await factsOf(client);
+  const result = await copy("shop/");
+  const touched = changesBetween(before, await factsOf(client));
+  expect({ ...result, touched }).toMatchObject(refusal(/lease 1 .*"payroll\/a"/));
+  for (const prefix of ["web/", "api/"]) expect((await copy(prefix)).code).toBe(6);
 });

@@ -66,7 +66,7 @@ export class Batches {
     const ids = new Set(waiting.flat().map(({ lease }) => lease));
     ids.delete(0);
     await this.#target.import({
-      leases: [...ids].map((id) => this.#leases.describe(id)),
+      leases: await this.#leases.describe([...ids]),
       revisions: waiting.map((part) => ({
         revision: part[0]?.modRevision,
         changes: part.map(jsonOf),

@@ -16,6 +16,13 @@ interface Sides {
   readonly target: ImportTarget;
 }
 
+/** A lease of the target that has the ID of one in etcd. Keys are byte strings. */
+interface TargetLease {
+  readonly id: LeaseId | string;
+  readonly keys: readonly string[];
+  readonly readKeysInEtcd: () => Promise<readonly string[]>;
+}
+
 export function refuseForeignKeys(keys: readonly Key[]): void {
   if (keys.length === 0) return;
   throw new CommandError(
@@ -40,24 +47,35 @@ export async function refuseForeignLeases(
   }
 }
 
-/**
- * An import sets the deadline of a lease, so its ID must not belong to other keys of the target. A
- * lease that has one of those keys in etcd too was copied with another prefix.
- */
+/** Like `refuseLeaseOfOthers`, for a lease that is read from both sides. */
 export async function refuseForeignLease(
   { source, target }: Sides,
   prefix: string,
   id: LeaseId,
 ): Promise<void> {
-  if (prefix === "" || id === 0) return;
+  if (prefix === "") return;
+  const readKeysInEtcd = async (): Promise<string[]> => {
+    const request = { ID: BigInt.asIntN(64, BigInt(id)), keys: true };
+    const { keys } = await source.call((transport, options) => {
+      return createClient(Lease, transport).leaseTimeToLive(request, options);
+    });
+    return keys.map((key) => byteString(key));
+  };
+  await refuseLeaseOfOthers(prefix, { id, keys: await target.keysOfLease(id), readKeysInEtcd });
+}
+
+/**
+ * The keys of a lease expire together, so its ID must not belong to other keys of the target. A
+ * lease that has one of those keys in etcd too was copied with another prefix.
+ */
+export async function refuseLeaseOfOthers(
+  prefix: string,
+  { id, keys, readKeysInEtcd }: TargetLease,
+): Promise<void> {
   const start = textToByteString(prefix);
-  const signedId = BigInt.asIntN(64, BigInt(id));
-  const outside = (await target.keysOfLease(signedId)).filter((key) => !key.startsWith(start));
+  const outside = keys.filter((key) => !key.startsWith(start));
   if (outside[0] === undefined) return;
-  const { keys } = await source.call((transport, options) => {
-    return createClient(Lease, transport).leaseTimeToLive({ ID: signedId, keys: true }, options);
-  });
-  const theirs = new Set(keys.map((key) => byteString(key)));
+  const theirs = new Set(await readKeysInEtcd());
   if (outside.some((key) => theirs.has(key))) return;
   throw new CommandError(
     `lease ${id} of etcd cannot be imported, as ${quoteName(outside[0])} has a lease with that ` +

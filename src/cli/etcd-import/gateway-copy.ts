@@ -21,6 +21,7 @@ import { CommandError, EXIT } from "../exit.ts";
 import type { Session } from "../session.ts";
 import { pluralize } from "../units.ts";
 import { compareKeys } from "./compare.ts";
+import { refuseLeaseOfOthers } from "./foreign-data.ts";
 
 /** The maximum number of keys in a range response, and in a transaction. */
 const PAGE = 10_000;
@@ -40,12 +41,16 @@ export interface GatewayCopyOptions {
 interface CopyContext {
   readonly from: EtcdGateway;
   readonly to: EtcdGateway;
+  readonly prefix: string;
   readonly range: KeyRange;
+  /** The IDs that `checkLease` has accepted. */
+  readonly checkedLeases: Set<string>;
 }
 
-interface LeaseTimes {
+interface GatewayLease {
   readonly TTL?: string;
   readonly grantedTTL?: string;
+  readonly keys?: readonly string[];
 }
 
 /** Whether both gateways let this client read the prefix. */
@@ -65,6 +70,12 @@ export async function copyViaGateway(
   signal: AbortSignal,
 ): Promise<void> {
   const sides = contextOf(session, options);
+  if (options.prefix !== "") {
+    for await (const { lease } of keysOf(sides.from, { ...sides.range, keys_only: true })) {
+      signal.throwIfAborted();
+      if (lease !== undefined) await checkLease(sides, lease, { signal });
+    }
+  }
   const revision = await copyKeys(sides, session, signal);
   signal.throwIfAborted();
   if (options.follows) {
@@ -79,7 +90,9 @@ function contextOf({ access }: Session, { endpoints, prefix }: GatewayCopyOption
   return {
     from: new EtcdGateway(endpoints, options),
     to: createGatewayClient(options),
+    prefix,
     range: gatewayPrefixRange(prefix),
+    checkedLeases: new Set(),
   };
 }
 
@@ -128,6 +141,7 @@ async function put(
   for (const { key, value = "", lease } of kvs) {
     if (lease !== undefined && !granted.has(lease)) {
       granted.add(lease);
+      await checkLease(sides, lease, options);
       await grant(sides, lease, options);
     }
     const size = key.length + value.length;
@@ -138,11 +152,25 @@ async function put(
   await send();
 }
 
+/** Rejects with CommandError if the ID belongs to other keys of the target. */
+async function checkLease(sides: CopyContext, id: string, options: Abortable): Promise<void> {
+  const { from, to, prefix, checkedLeases } = sides;
+  if (prefix === "" || checkedLeases.has(id)) return;
+  const keysIn = async (gateway: EtcdGateway): Promise<string[]> => {
+    const request = { ID: id, keys: true };
+    const { keys = [] } = await gateway.call<GatewayLease>("lease/timetolive", request, options);
+    return keys.map((key) => atob(key));
+  };
+  const readKeysInEtcd = () => keysIn(from);
+  await refuseLeaseOfOthers(prefix, { id, keys: await keysIn(to), readKeysInEtcd });
+  checkedLeases.add(id);
+}
+
 /** Grants a lease with the same ID and TTL in the target, unless it already exists. */
 async function grant({ from, to }: CopyContext, id: string, options: Abortable): Promise<void> {
-  const left = await to.call<LeaseTimes>("lease/timetolive", { ID: id }, options);
+  const left = await to.call<GatewayLease>("lease/timetolive", { ID: id }, options);
   if (Number(left.TTL ?? 0) > 0) return;
-  const old = await from.call<LeaseTimes>("lease/timetolive", { ID: id }, options);
+  const old = await from.call<GatewayLease>("lease/timetolive", { ID: id }, options);
   await to.call("lease/grant", { ID: id, TTL: old.grantedTTL ?? "60" }, options);
 }
 
@@ -214,12 +242,12 @@ async function compare({ from, to, range }: CopyContext, { output }: Session): P
 /** Yields all keys of a range. Keys are byte strings, and values are base64. */
 async function* keysOf(
   gateway: EtcdGateway,
-  range: KeyRange,
-): AsyncGenerator<{ readonly key: string; readonly value: string }, void> {
+  range: KeyRange & { readonly keys_only?: boolean },
+): AsyncGenerator<GatewayKey & { readonly value: string }, void> {
   for (let { key } = range; ; ) {
     const page = await gateway.call<KeysPage>("kv/range", { ...range, key, limit: PAGE });
     const { kvs = [] } = page;
-    for (const each of kvs) yield { key: atob(each.key), value: each.value ?? "" };
+    for (const each of kvs) yield { ...each, key: atob(each.key), value: each.value ?? "" };
     const last = kvs.at(-1);
     if (page.more !== true || last === undefined) return;
     key = keyAfter(last);

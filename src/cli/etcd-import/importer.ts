@@ -25,7 +25,7 @@ import { AccessError } from "./access-error.ts";
 import { Batches, VALUE_BYTES_MAX } from "./batches.ts";
 import { type Comparison, compare } from "./compare.ts";
 import { ImportedLeases, RENEW_MS } from "./leases.ts";
-import { refuseForeignKeys, refuseForeignLease, refuseForeignLeases } from "./foreign-data.ts";
+import { refuseForeignKeys, refuseForeignLeases } from "./foreign-data.ts";
 import { canCopyViaGateway, copyViaGateway } from "./gateway-copy.ts";
 import { type ImportPlan, planImport } from "./plan.ts";
 import { CompactedError, ImportSource, type ImportSourceOptions } from "./source.ts";
@@ -108,7 +108,7 @@ class EtcdImporter {
     this.#isKeySelected = (key) => key.startsWith(prefix);
     this.#source = new ImportSource({ ...options, warn: this.#warn });
     this.#target = new ImportTarget(access);
-    this.#leases = new ImportedLeases(this.#source, this.#target);
+    this.#leases = new ImportedLeases(this.#source, this.#target, options.prefix);
     this.#users = new ImportedUsers(this.#target, {
       replaces: options.prefix === "",
       warn: this.#warn,
@@ -393,11 +393,7 @@ class EtcdImporter {
     const obstacles = new LimitViolations();
     for (const change of wanted) checkSize(change, VALUE_BYTES_MAX, obstacles);
     obstacles.check();
-    for (const { lease } of wanted) {
-      if (this.#leases.isHeld(lease)) continue;
-      await refuseForeignLease(this.#sides, this.#options.prefix, lease);
-      await this.#leases.hold(lease);
-    }
+    for (const { lease } of wanted) await this.#leases.hold(lease);
     for (const change of wanted) await this.#batches.add(change);
     await this.#batches.endRevision();
     for (const { key, value } of wanted) {

@@ -7,6 +7,7 @@ import type { LeaseRecord } from "../../etcd/files/records.ts";
 import { Lease } from "../../etcd/proto/etcd_pb.ts";
 import type { LeaseId } from "../../core/kv/mvcc/version.ts";
 import { uint64Of } from "../../lib/bytes.ts";
+import { refuseForeignLease } from "./foreign-data.ts";
 import type { ImportSource } from "./source.ts";
 import type { ImportTarget } from "./target.ts";
 
@@ -16,6 +17,7 @@ export const RENEW_MS = HOLD_MS / 4;
 /** The TTL for a lease that has already expired in etcd. The watch will delete its keys. */
 const EXPIRED_TTL_MS = 2_000;
 const LEASES_PER_REQUEST = 1_000;
+const CONCURRENT_CHECKS = 50;
 
 /** Encodes a lease ID for JSON. IDs that are too large for a number become strings. */
 export function leaseIdToJson(id: LeaseId): number | string {
@@ -25,31 +27,48 @@ export function leaseIdToJson(id: LeaseId): number | string {
 export class ImportedLeases {
   readonly #source: ImportSource;
   readonly #target: ImportTarget;
+  readonly #prefix: string;
   /** The TTL of each held lease, in milliseconds. */
   readonly #held = new Map<LeaseId, number>();
   /** For each lease that ended in etcd, a revision at which its keys were already deleted. */
   readonly #endedAtRevision = new Map<LeaseId, number>();
+  /** The held leases whose IDs may belong to other keys of the target. */
+  readonly #unchecked = new Set<LeaseId>();
 
-  constructor(source: ImportSource, target: ImportTarget) {
+  constructor(source: ImportSource, target: ImportTarget, prefix: string) {
     this.#source = source;
     this.#target = target;
+    this.#prefix = prefix;
   }
 
-  isHeld(id: LeaseId): boolean {
-    return this.#held.has(id);
-  }
-
-  /** Starts keeping a lease alive. Its TTL comes from `known`, if given, or else from etcd. */
+  /**
+   * Starts keeping a lease alive. `known` has the leases of a snapshot, whose IDs the caller has
+   * checked. Without it, the TTL comes from etcd, and the ID is checked before it is first sent.
+   */
   async hold(id: LeaseId, known?: ReadonlyMap<LeaseId, LeaseRecord>): Promise<void> {
     if (id === 0 || this.#held.has(id)) return;
     const ttlMs = known === undefined ? await this.#ttlMsOf(id) : known.get(id)?.ttlMs;
     this.#held.set(id, ttlMs || EXPIRED_TTL_MS);
+    if (known === undefined) this.#unchecked.add(id);
   }
 
-  /** Returns the lease in the format of an import request. */
-  describe(id: LeaseId, holdMs = HOLD_MS): object {
-    const ttlMs = this.#held.get(id) ?? EXPIRED_TTL_MS;
-    return { id: leaseIdToJson(id), ttl_ms: ttlMs, left_ms: Math.max(ttlMs, holdMs) };
+  /**
+   * Returns the leases in the format of an import request. Rejects with CommandError if an ID
+   * belongs to other keys of the target.
+   */
+  async describe(ids: readonly LeaseId[], holdMs = HOLD_MS): Promise<object[]> {
+    const sides = { source: this.#source, target: this.#target };
+    const unchecked = ids.filter((id) => this.#unchecked.has(id));
+    // One round trip for each lease would not keep up with etcd on a slow link.
+    for (let at = 0; at < unchecked.length; at += CONCURRENT_CHECKS) {
+      const some = unchecked.slice(at, at + CONCURRENT_CHECKS);
+      await Promise.all(some.map((id) => refuseForeignLease(sides, this.#prefix, id)));
+      for (const id of some) this.#unchecked.delete(id);
+    }
+    return ids.map((id) => {
+      const ttlMs = this.#held.get(id) ?? EXPIRED_TTL_MS;
+      return { id: leaseIdToJson(id), ttl_ms: ttlMs, left_ms: Math.max(ttlMs, holdMs) };
+    });
   }
 
   renew(): Promise<void> {
@@ -98,7 +117,7 @@ export class ImportedLeases {
     const ids = [...this.#held.keys()];
     for (let at = 0; at < ids.length; at += LEASES_PER_REQUEST) {
       const some = ids.slice(at, at + LEASES_PER_REQUEST);
-      await this.#target.import({ leases: some.map((id) => this.describe(id, holdMs)) });
+      await this.#target.import({ leases: await this.describe(some, holdMs) });
     }
   }
 }

@@ -10,9 +10,18 @@ import { listAll, listPage } from "../../client/lists.ts";
 import { type Sizes, usageOf } from "../../client/usage.ts";
 import { Users } from "../../client/users.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
-import type { KeyValue } from "../../core/kv/mvcc/version.ts";
-import { createGatewayClient, type EtcdGateway } from "../etcd-gateway.ts";
+import type { KeyValue, LeaseId } from "../../core/kv/mvcc/version.ts";
+import { textToByteString } from "../../lib/buffer.nodejs.ts";
+import { createGatewayClient } from "../etcd-gateway.ts";
 import { AccessError } from "./access-error.ts";
+
+/** A key that is not UTF-8 is an object, with the key in base64. */
+type LeaseKey = string | { readonly key: string };
+
+interface LeasePage {
+  readonly keys: readonly LeaseKey[];
+  readonly cursor: string | null;
+}
 
 /** A large batch on a busy cluster takes longer than a usual write. */
 const WRITE_TIMEOUT_MIN_MS = 30_000;
@@ -23,7 +32,6 @@ export class ImportTarget {
   retryTimeoutMs = 0;
   #access: CallerOptions;
   #caller: Caller;
-  #gateway: EtcdGateway | null = null;
   readonly #retired: Caller[] = [];
   readonly #closing = new AbortController();
 
@@ -44,7 +52,6 @@ export class ImportTarget {
     this.#retired.push(this.#caller);
     this.#access = { ...this.#access, token: undefined, ...identity };
     this.#caller = new Caller(this.#access);
-    this.#gateway = null;
   }
 
   /** Aborts all requests. */
@@ -79,15 +86,28 @@ export class ImportTarget {
   /** Counts the keys from `key` up to, but not including, `end`. */
   async count(key: Key, end: Key): Promise<number> {
     const range = { key: btoa(key), range_end: btoa(end), count_only: true };
-    const { count } = await this.#readGateway<{ count?: string }>("kv/range", range);
+    const gateway = createGatewayClient({ ...this.#access, timeoutMs: this.#timeoutMs });
+    const { count } = await gateway.call<{ count?: string }>("kv/range", range, {
+      signal: this.#closing.signal,
+    });
     return Number(count ?? 0);
   }
 
-  /** Returns the keys of a lease as byte strings. The ID is signed, as in etcd. */
-  async keysOfLease(id: bigint): Promise<string[]> {
-    const request = { ID: String(id), keys: true };
-    const { keys = [] } = await this.#readGateway<{ keys?: string[] }>("lease/timetolive", request);
-    return keys.map((key) => atob(key));
+  /** Returns the keys of a lease as byte strings. There are none if the lease does not exist. */
+  async keysOfLease(id: LeaseId): Promise<string[]> {
+    const keys: string[] = [];
+    try {
+      for (let next = ""; ; ) {
+        const path = `/v1/leases/${id}?keys=true${next}`;
+        const page = await this.#call<LeasePage>({ kind: "read", method: "GET", path });
+        keys.push(...page.keys.map(byteStringOf));
+        if (page.cursor === null) return keys;
+        next = `&cursor=${page.cursor}`;
+      }
+    } catch (error) {
+      if (error instanceof QuorateError && error.code === "LEASE_NOT_FOUND") return [];
+      throw error;
+    }
   }
 
   /** Whether the cluster has keys outside the prefix, or the history of deleted ones. */
@@ -127,15 +147,14 @@ export class ImportTarget {
     return Math.max(this.#access.timeoutMs, isFirst ? 0 : WRITE_TIMEOUT_MIN_MS);
   }
 
-  #readGateway<Body>(path: string, request: Readonly<Record<string, unknown>>): Promise<Body> {
-    this.#gateway ??= createGatewayClient({ ...this.#access, timeoutMs: this.#timeoutMs });
-    return this.#gateway.call<Body>(path, request, { signal: this.#closing.signal });
+  /** All attempts of a write have the same idempotency key. */
+  #write<Body>(path: string, json: object): Promise<Body> {
+    const headers = { "idempotency-key": randomUUID() };
+    return this.#call({ kind: "idempotent", method: "POST", path, json, headers });
   }
 
-  /** Sends a write, and retries transient errors with the same idempotency key. */
-  async #write<Body>(path: string, json: object): Promise<Body> {
-    const headers = { "idempotency-key": randomUUID() };
-    const call: Call = { kind: "idempotent", method: "POST", path, json, headers };
+  /** Retries transient errors for `retryTimeoutMs`. */
+  async #call<Body>(call: Call): Promise<Body> {
     const timeoutMs = this.#timeoutMs;
     for (const startedAt = performance.now(); ; await sleep(RETRY_DELAY_MS)) {
       try {
@@ -147,6 +166,10 @@ export class ImportTarget {
       }
     }
   }
+}
+
+function byteStringOf(key: LeaseKey): string {
+  return typeof key === "string" ? textToByteString(key) : atob(key.key);
 }
 
 function storedBytes({ bytes, historyBytes }: Sizes): number {
