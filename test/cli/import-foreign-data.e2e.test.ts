@@ -198,8 +198,11 @@ test("--follow checks a burst of new leases together", async () => {
 test("a copy through the gateway refuses only the leases of another team", async () => {
   const { source, target, client } = await twoClusters({
     theirs: [
-      ...["lease grant 1h", "put shop/leased 1 --lease 1"],
-      ...["lease grant 1h", "put web/leased 1 --lease 2", "put api/leased 1 --lease 2"],
+      "lease grant 1h",
+      "put shop/leased 1 --lease 1",
+      "lease grant 1h",
+      "put web/leased 1 --lease 2",
+      "put api/leased 1 --lease 2",
     ],
     ours: ["lease grant 1h", "put payroll/a 1 --lease 1"],
   });
