@@ -5,6 +5,8 @@ import { until } from "../support/until.ts";
 import { EMPTY_LIST, serve, stubAwsEnvironment } from "./s3-mock.ts";
 
 const MINUTE = 60_000;
+/** Servers differ in the error for a key that they do not know. */
+const STATUSES = { InvalidAccessKeyId: 403, AccessDenied: 403, Unauthorized: 401 };
 
 let credentialsFile: string;
 /** The SDK's warnings would be lines in a node's log that are not JSON. */
@@ -27,7 +29,10 @@ async function bucket(refusals: Record<string, string> = {}) {
     const [, id, region] = /Credential=(\w+)\/\d+\/([^/]+)/.exec(headers.authorization);
     used = { id, region };
     if (refusals[id] === undefined) response.end(EMPTY_LIST);
-    else response.writeHead(400).end(`<Error><Code>${refusals[id]}</Code></Error>`);
+    else {
+      const status = STATUSES[refusals[id]] ?? 400;
+      response.writeHead(status).end(`<Error><Code>${refusals[id]}</Code></Error>`);
+    }
   });
   return () => target.list().then(() => used);
 }
@@ -72,7 +77,7 @@ test.for([
   expect(await (await bucket())()).toEqual({ id, region: id });
 });
 
-test("a credential_process runs once, and again after its keys were refused", async () => {
+test.for(Object.keys(STATUSES))("a credential_process runs again only after %s", async (name) => {
   const [script, runs] = [`${credentialsFile}.sh`, `${credentialsFile}.runs`];
   const keys = `{"Version":1,"AccessKeyId":"key%d","SecretAccessKey":"s"}`;
   writeFileSync(script, `echo >>${runs}; printf '${keys}' $(wc -l <${runs})`);
@@ -83,8 +88,8 @@ test("a credential_process runs once, and again after its keys were refused", as
   await Promise.all([list(), list(), list()]);
   await list();
   expect(readFileSync(runs)).toHaveLength(1);
-  refusals["key1"] = "InvalidAccessKeyId";
-  await expect(list()).rejects.toMatchObject({ name: "InvalidAccessKeyId" });
+  refusals["key1"] = name;
+  await expect(list()).rejects.toMatchObject({ name });
   expect((await list()).id).toBe("key2");
 });
 
@@ -105,8 +110,7 @@ test("temporary credentials are fetched once, and again before they expire", asy
 });
 
 test("while their source is down, credentials are used until they expire", async () => {
-  const refusals = {};
-  const [role, list] = [await containerRole(), await bucket(refusals)];
+  const [role, list] = [await containerRole(), await bucket()];
   await list();
   role.isDown = true;
   // In the last minute, an operation waits for the attempt to renew them.
@@ -119,8 +123,14 @@ test("while their source is down, credentials are used until they expire", async
 
   role.isDown = false;
   vi.advanceTimersByTime(MINUTE);
-  refusals["key1"] = "ExpiredToken";
-  // The SDK may still be backing off.
-  await list().catch(() => {});
   expect((await list()).id).toBe(`key${fetches + 1}`);
+});
+
+test("a missing permission does not discard credentials whose source is down", async () => {
+  const refusals: Record<string, string> = { key1: "AccessDenied" };
+  const [role, list] = [await containerRole(), await bucket(refusals)];
+  await expect(list()).rejects.toMatchObject({ name: "AccessDenied" });
+  role.isDown = true;
+  delete refusals["key1"];
+  expect((await list()).id).toBe("key1");
 });

@@ -1,5 +1,5 @@
 /** Shares the SDK's credential provider between the operations of a target. */
-import { S3Client, type S3ClientConfig } from "@aws-sdk/client-s3";
+import { S3Client, type S3ClientConfig, type S3ServiceException } from "@aws-sdk/client-s3";
 
 type Provider = S3Client["config"]["credentials"];
 
@@ -23,28 +23,44 @@ const REFUSALS: ReadonlySet<string> = new Set([
   "TokenRefreshRequired",
 ]);
 
+/** Some servers report an unknown key only by these statuses, like a missing permission. */
+const DENIALS: ReadonlySet<number | undefined> = new Set([401, 403]);
+
+interface SharedProvider {
+  readonly provider: Provider;
+  readonly profiles: string;
+  /** When the credentials that it has last returned expire. Infinite if they have no expiry. */
+  expiresAt: number;
+}
+
 /**
  * The SDK's provider caches credentials, and renews temporary ones. It never fetches those without
- * an expiry again, so it is replaced when their files change, or when the server refuses them.
+ * an expiry again, so it is replaced when their files change, or when the server refuses them. It
+ * is also replaced when they have expired, because it waits for minutes after a failed renewal.
  */
 export class S3Credentials {
-  #last: { readonly provider: Provider; readonly profiles: string } | null = null;
+  #last: SharedProvider | null = null;
 
-  /** For `profiles`, see `S3Connection`. */
-  providerFor(config: S3ClientConfig, profiles: string): Provider {
-    if (this.#last?.profiles !== profiles) {
+  /** For `profiles`, see `S3Connection`. Rejects if there are no credentials. */
+  async providerFor(config: S3ClientConfig, profiles: string): Promise<Provider> {
+    if (this.#last?.profiles !== profiles || this.#last.expiresAt <= Date.now()) {
       const provider = new S3Client({ ...config, ...PROVIDER_CONFIG }).config.credentials;
-      this.#last = { provider, profiles };
+      this.#last = { provider, profiles, expiresAt: Number.POSITIVE_INFINITY };
     }
-    return this.#last.provider;
+    const last = this.#last;
+    const { expiration } = await last.provider();
+    last.expiresAt = expiration?.getTime() ?? Number.POSITIVE_INFINITY;
+    return last.provider;
   }
 
   /** Notices the requests of `client` that fail although the SDK has retried them. */
   watch(client: S3Client): void {
     client.middlewareStack.add(
       (next) => (args) =>
-        next(args).catch((error: Error) => {
-          if (REFUSALS.has(error.name)) this.#last = null;
+        next(args).catch((error: S3ServiceException) => {
+          const isPermanent = this.#last?.expiresAt === Number.POSITIVE_INFINITY;
+          const isDenied = DENIALS.has(error.$response?.statusCode);
+          if (REFUSALS.has(error.name) || (isPermanent && isDenied)) this.#last = null;
           throw error;
         }),
       { step: "initialize" },

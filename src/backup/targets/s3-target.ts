@@ -151,7 +151,7 @@ class S3Target implements BackupTarget {
       ...config,
       region: async () => this.#region ?? region,
       // Credentials come from the configured region, which may be the only one with a route to STS.
-      credentials: this.#credentials.providerFor(config, connection.profiles),
+      credentials: await this.#credentials.providerFor(config, connection.profiles),
     });
     this.#credentials.watch(client);
     this.#rememberRedirects(client);
