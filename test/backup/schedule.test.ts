@@ -276,13 +276,14 @@ describe("a backup that no majority has confirmed", () => {
   });
 });
 
-test("a node removes no backup while it waits for a member's report", async () => {
+test("a node removes old backups as soon as it no longer waits for a report", async () => {
   let reported = null;
   const { backups } = start({ source: { memberRetentions: () => reported } });
   await pass(45);
   expect(backups()).toHaveLength(5);
   reported = [{ keep: 3, periodMs: 0 }];
-  await pass(10);
+  // The next backup is not due yet.
+  await pass(3);
   expect(backups()).toHaveLength(3);
 });
 

@@ -18,6 +18,8 @@ export class BackupTasks {
   readonly #deps: ArchiverDeps;
   #task: Situation["task"] = null;
   #isPruneDue = false;
+  /** Whether the last prune did nothing, because a member's report was missing. */
+  #awaitsReport = false;
   /** When the last prune began, or else the node. */
   #prunedAt: number;
   #backoff = { delayMs: 0, until: 0 };
@@ -33,7 +35,7 @@ export class BackupTasks {
     const { source, clock } = this.#deps;
     return {
       task: this.#task,
-      isPruneDue: this.#isPruneDue,
+      isPruneDue: this.#isPruneDue || (this.#awaitsReport && source.memberRetentions() !== null),
       isBackingOff: clock.now() < this.#backoff.until,
       hasDivergence: source.divergences() > this.#coveredDivergences,
     };
@@ -85,11 +87,12 @@ export class BackupTasks {
   async #prune(place: ArchivePlace): Promise<void> {
     const { source, settings, target, clock, signal, log } = this.#deps;
     this.#isPruneDue = false;
+    this.#awaitsReport = false;
     this.#prunedAt = clock.now();
     try {
       await source.fetchReports();
       const reported = source.memberRetentions();
-      // The prune after the next backup makes up for this one.
+      this.#awaitsReport = reported === null;
       if (reported === null) return;
       const retentions = [backupRetentionOf(settings), ...reported];
       await prune(place, retentions, { signal, warn: (line) => log.warn(line) });
