@@ -451,6 +451,21 @@ test("a truncated part is noticed even if it is encrypted, and an intact one is 
   await until("there is a second backup", () => cluster.backups().length === 2);
 });
 
+test("a node with more recipients does not take the parts of another for truncated", async () => {
+  const [first, second] = [(await newKey()).recipient, (await newKey()).recipient];
+  const cluster = await start(["n1", "n2"], {
+    settings: { surveyMs: 100 },
+    recipientOf: (id) => (id === "n1" ? first : [first, second]),
+  });
+  cluster.ranks.set("n2", null);
+  await until("n1 has a backup of its own", () => cluster.lags()[0] === 0);
+  await cluster.write();
+  await until("there is a part", async () => (await cluster.listing()).parts.length > 0);
+  await sleep(500);
+  expect(cluster.lines.join()).toContain("another --backup-recipient");
+  expect(cluster.lines.join()).not.toContain("truncated");
+});
+
 test("when a node with a new recipient takes over, that key alone restores", async () => {
   const keys = { n1: await newKey(), n2: await newKey() };
   const cluster = await start(["n1", "n2"], {

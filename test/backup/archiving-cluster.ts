@@ -71,7 +71,7 @@ export async function start(
       ...overrides,
     };
     const recipient = recipientOf(id);
-    const used = recipient === null ? target : await encryptedTarget(target, [recipient]);
+    const used = recipient === null ? target : await encryptedTarget(target, [recipient].flat());
     starters.set(id, () => {
       const own = new Jobs(nodeClock);
       jobs.onStop(() => own.stop());

@@ -143,15 +143,18 @@ export async function survey(
     null;
   const later = labels.filter((label) => isAfter(label, base));
   const lost = later.findLast((label) => sealsOf(label).length > 0);
-  const hole = base?.label ? await findHole(place, base.label) : null;
   const [seal] = base === null ? [] : sealsOf(base);
+  const hasOtherRecipients = base !== null && (seal?.recipients ?? "none") !== target.recipients;
+  // The encryption to other recipients adds an unknown number of bytes to each part.
+  const bytesMin = (bytes: number) => (hasOtherRecipients ? bytes : target.storedBytes(bytes));
+  const hole = base?.label ? await findHole(place, base.label, bytesMin) : null;
   const stored = byDate(all);
   // A truncated backup looks whole once its seal is lost too, so only a sealed one ends a damage.
   const otherDamage = hole ?? (base !== null && seal === undefined ? knownDamage : null);
   return {
     backups,
     base,
-    hasOtherRecipients: base !== null && (seal?.recipients ?? "none") !== target.recipients,
+    hasOtherRecipients,
     hasHole: hole !== null,
     damage:
       lost === undefined ? otherDamage : `${backupName(cluster, lost.at)} is missing or truncated`,
@@ -234,7 +237,11 @@ function isAfter(label: Label, base: PlacedBackup | null): boolean {
 }
 
 /** Follows the parts from a backup to the end of its generation, and describes the first hole. */
-async function findHole(place: ArchivePlace, base: Label): Promise<string | null> {
+async function findHole(
+  place: ArchivePlace,
+  base: Label,
+  bytesMin: (plainBytes: number) => number,
+): Promise<string | null> {
   const { target, cluster, pause } = place;
   const [first] = (await list(place, sortKeyOf({ ...base, index: base.index + 1 }))).parts;
   if (first?.generation !== base.generation) return null;
@@ -250,8 +257,7 @@ async function findHole(place: ArchivePlace, base: Label): Promise<string | null
     // The predecessor of the first part may be pruned. The base then gives a lower bound.
     const bound = part.first <= base.index + 1 && base.offset > 0 ? base.offset : part.offset;
     const entryBytes = Math.max(1, part.offset - (offsets.get(part.first - 1) ?? bound));
-    const isWholePart =
-      (sizes.get(part.name) ?? 0) >= target.storedBytes(HEADER_BYTES + entryBytes);
+    const isWholePart = (sizes.get(part.name) ?? 0) >= bytesMin(HEADER_BYTES + entryBytes);
     if (isWholePart && part.first <= reached + 1) reached = Math.max(reached, part.index);
     offsets.set(part.index, part.offset);
     last = Math.max(last, part.index);
