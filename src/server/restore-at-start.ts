@@ -78,9 +78,10 @@ export async function startFromBackups(
     return null;
   }
   if (!options.mayRestore) {
+    const [first] = empty.bootstrap.voters.toSorted();
     throw new OperatorError(
-      `${describeEmpty(config)}, but only the first of them by name can restore ${restoreFrom}: ` +
-        "give every member the same --restore-from",
+      `${describeEmpty(config)}, but only ${first} can restore ${restoreFrom}: give every member ` +
+        `the same --restore-from. If ${first} does not share that location, copy the backups to it`,
     );
   }
   gate.waitsFor = "the restore of a backup";

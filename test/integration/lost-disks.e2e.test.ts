@@ -177,7 +177,7 @@ test.each([
   await startAll()[kinds.indexOf("shared")].exited;
   expect(keeper.process.messages("fatal").join()).toContain("has backups of cluster");
   await keeper.start({ ...settings, "restore-from": folder }).exited;
-  expect(keeper.process.messages("fatal").join()).toContain("give every member the same");
+  expect(keeper.process.messages("fatal").join()).toMatch(/only n1 can restore.*same.*copy/);
   for (const member of cluster.members) expect(await member.isReady()).toBe(false);
 
   await Promise.all(cluster.members.map((member) => member.kill()));
