@@ -31,7 +31,7 @@ export async function withCpuLimit(
       const group = join(ROOT, `quorate-drill-${pid}`);
       mkdirSync(group);
       groups.push(group);
-      writeFileSync(join(group, QUOTA_FILE), String(cores * PERIOD_US));
+      writeFileSync(join(group, QUOTA_FILE), String(Math.round(cores * PERIOD_US)));
       writeFileSync(join(group, "cgroup.procs"), String(pid));
     }
     await work();
