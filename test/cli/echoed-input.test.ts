@@ -20,7 +20,7 @@ test.each([
   ["import json -", `{"key":"k","value":"${SECRET}"}`, 0],
   ["import json -", `{"key":"k","value":"${SECRET}","value":"${SECRET}!"}`, 6],
   ["import json -", `{"key":"k","value":${SECRET}}\n{"key":"k","value":"1"}\n`, 6],
-  ["import consul -", `[{"key":"k","value":"${SECRET}!"}]`, 6],
+  ["import consul -", `[{"key":"k","value":"${SECRET}!"}]`, 3],
   ["import consul -", `[{"key":"k","value":${SECRET}}]`, 3],
 ])("%s does not echo %s in any format", async (line, input, code) => {
   for (const format of ["table", "json", "raw"]) {

@@ -55,7 +55,7 @@ function start(options = {}) {
   const caughtUp = [];
   // The clock advances 5 ms per reading, so only one slice fits in each event loop iteration.
   let now = 0;
-  const scheduler = new Scheduler({ ...nodeClock, now: () => (now += 5) });
+  const scheduler = new Scheduler({ ...nodeClock, now: () => (now += 5), cpuTime: () => now });
   const service = {
     scheduler,
     whenCaughtUp: (run) => caughtUp.push(run),
