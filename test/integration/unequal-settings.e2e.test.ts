@@ -68,10 +68,11 @@ test("the longest retention of the history applies, also while its member is dow
   const [n1, , n3] = members;
   await restart(n1, { "history-seconds": 3_600 });
   await lead(n3);
+  // Until its next poll, the leader has the report from before the restart.
+  await n3.process.waitForLog(/differ in --history-seconds \(n1: 3600, n2: 1, n3: 1\)/);
   const revision = Number((await put(n3, "k", "first")).body["mod_revision"]);
   await put(n3, "k", "second");
   const read = async () => (await call(`${n3.url}/v1/kv/k?revision=${revision}`)).body;
-  await n3.process.waitForLog(/differ in --history-seconds \(n1: 3600, n2: 1, n3: 1\)/);
   await n1.stop();
   await sleep(4_000);
   expect(await read()).toMatchObject({ value: "first" });
