@@ -1,15 +1,16 @@
 /** The production clock, based on the Node.js event loop. */
 import type { Clock, Millis, Runtime } from "./clock.ts";
-import { uptimeMs } from "./system.nodejs.ts";
+import { unlessRefused, uptimeMs } from "./system.nodejs.ts";
 
 export const nodeClock: Clock & Runtime = {
   now() {
     return performance.now() as Millis;
   },
 
+  /** In a sandbox that refuses the call, all time counts. */
   cpuTime() {
-    const { user, system } = process.cpuUsage();
-    return (user + system) / 1_000;
+    const usage = unlessRefused(() => process.cpuUsage());
+    return usage === null ? performance.now() : (usage.user + usage.system) / 1_000;
   },
 
   nowWithSuspend: uptimeMs,
