@@ -1,8 +1,8 @@
 /**
  * Finds out whether etcd's v2 store still has keys of clients, from a snapshot and the later log.
  *
- * The log does not say which requests have failed. In doubt, a key therefore counts: every write
- * creates one, and only a delete without a condition removes one.
+ * The log does not record whether a request succeeded. Every write therefore counts as creating its
+ * key, and only an unconditional delete counts as removing it.
  */
 import { DecodedMessage } from "./protobuf.ts";
 import { Entry, type WalRecord } from "./wal.ts";
