@@ -55,7 +55,7 @@ export class AcceptBursts {
   }
 
   #continue(startedAt: number, budget: TimeBudget): void {
-    if (this.#hasArrival && !budget.isSpent) {
+    if (this.#hasArrival && budget.hasTime()) {
       this.#phase = "burst";
       this.#hasArrival = false;
       return this.#clock.defer(() => this.#continue(startedAt, budget));
@@ -67,7 +67,7 @@ export class AcceptBursts {
 
   #release(startedAt: number): void {
     const budget = new TimeBudget(this.#clock, RELEASE_MS);
-    while (this.#held.length > 0 && !budget.isSpent) this.#held.shift()?.();
+    while (this.#held.length > 0 && budget.hasTime()) this.#held.shift()?.();
     if (this.#held.length > 0) return this.#clock.defer(() => this.#release(startedAt));
     this.#phase = "idle";
     const now = this.#clock.now();

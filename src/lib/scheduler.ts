@@ -98,13 +98,12 @@ export class Scheduler {
     if (this.inline === null) {
       this.inline = new TimeBudget(this.loop, INLINE_MS);
       this.loop.defer(this.endInline);
-      return true;
     }
-    if (!this.inline.isSpent) return true;
+    if (this.inline.hasTime()) return true;
     if (traffic === undefined) return false;
     const share = this.shares.get(traffic) ?? new TimeBudget(this.loop, SHARE_MS);
     this.shares.set(traffic, share);
-    return !share.isSpent;
+    return share.hasTime();
   }
 
   /** Whether a new request may start now. If not, use `deferStart`. */
@@ -162,7 +161,7 @@ export class Scheduler {
 
   private runSlice(): void {
     this.slices ??= new TimeBudget(this.loop, SLICES_MS);
-    if (this.slices.isSpent) return;
+    if (!this.slices.hasTime()) return;
     for (const [what, queue] of this.queues) {
       if (this.bursts.isActive && !this.arrivals.has(what)) continue;
       const run = queue.shift();

@@ -9,18 +9,24 @@ export type BudgetClock = Pick<Clock, "now" | "cpuTime">;
  */
 export class TimeBudget {
   readonly #clock: BudgetClock;
-  readonly #endsAt: number;
-  readonly #cpuEndsAt: number;
+  readonly #ms: number;
+  #endsAt: number | null = null;
+  #cpuEndsAt = 0;
 
   constructor(clock: BudgetClock, ms: number) {
     this.#clock = clock;
-    this.#endsAt = clock.now() + ms;
-    this.#cpuEndsAt = this.#cpuTime() + ms;
+    this.#ms = ms;
   }
 
-  /** The CPU time alone would end the budget too early while several threads run. */
-  get isSpent(): boolean {
-    return this.#clock.now() >= this.#endsAt && this.#cpuTime() >= this.#cpuEndsAt;
+  /** The budget begins with the first call, so the first piece of work is always allowed. */
+  hasTime(): boolean {
+    if (this.#endsAt === null) {
+      this.#endsAt = this.#clock.now() + this.#ms;
+      this.#cpuEndsAt = this.#cpuTime() + this.#ms;
+      return true;
+    }
+    // The CPU time alone would end the budget too early while several threads run.
+    return this.#clock.now() < this.#endsAt || this.#cpuTime() < this.#cpuEndsAt;
   }
 
   #cpuTime(): number {

@@ -66,3 +66,17 @@ test("each kind of traffic gets a share, although another has spent the iteratio
   });
   expect(started).toEqual([20, 5, 5, 0]);
 });
+
+test("each iteration makes progress, even if a pause follows every reading of the clock", () => {
+  const deferred = [];
+  let ms = 0;
+  const scheduler = new Scheduler({ now: () => (ms += 100), defer: (run) => deferred.push(run) });
+  const done = [];
+  for (const name of ["a1", "a2"]) scheduler.defer("a", () => done.push(name));
+  for (const run of deferred.splice(0)) run();
+  expect(done).toEqual(["a1"]);
+  const started = ["HTTP/1", "HTTP/1", "HTTP/1", "renewals"].map((traffic) => {
+    return scheduler.mayStart(traffic);
+  });
+  expect(started).toEqual([true, true, false, true]);
+});

@@ -10,7 +10,7 @@ export const eventLoop: readonly Mutation[] = [
   {
     id: "T1-all-in-one-turn",
     breaks: "All pending large responses are built before any other work runs.",
-    edits: [{ file: "src/lib/scheduler.ts", from: "if (this.slices.isSpent) return;", to: "" }],
+    edits: [{ file: "src/lib/scheduler.ts", from: "if (!this.slices.hasTime()) return;", to: "" }],
     tests: ["test/net/request/scheduler.test.ts"],
   },
   {
