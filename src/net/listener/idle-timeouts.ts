@@ -9,7 +9,7 @@ import { TransientMap } from "../../lib/transient-map.ts";
 import { nextResponseOf } from "./nodejs-internals.ts";
 
 export interface IdleTimeouts {
-  /** Applies while a request is being received or handled. */
+  /** Applies before the first request, and while a request is being received or handled. */
   readonly socketTimeoutMs: number;
   /** Applies between two requests. */
   readonly keepAliveTimeoutMs: number;
@@ -38,7 +38,8 @@ export function sweepIdleConnections(server: Server, timeouts: IdleTimeouts): vo
     // With pipelined requests, an earlier sweep may have seen the same response.
     response?.off("close", onResponded).on("close", onResponded);
     const idleMs = keepAliveTimeoutMs + KEEP_ALIVE_MARGIN_MS;
-    socket.setTimeout(response === null ? idleMs : socketTimeoutMs);
+    const isBetweenRequests = response === null && socket.bytesWritten > 0;
+    socket.setTimeout(isBetweenRequests ? idleMs : socketTimeoutMs);
     busy.delete(socket);
   };
   const onUsed = (socket: Socket): void => {

@@ -8,8 +8,7 @@ import { until } from "../../support/until.ts";
 
 const HOUR_MS = 3_600_000;
 
-/** Sends a request that the server leaves to the test. */
-async function openRequest(timeouts) {
+async function openConnection(timeouts) {
   const server = createServer();
   sweepIdleConnections(server, timeouts);
   await once(server.listen(0, "127.0.0.1"), "listening");
@@ -18,6 +17,12 @@ async function openRequest(timeouts) {
     client.destroy();
     server.close();
   });
+  return { server, client };
+}
+
+/** Sends a request that the server leaves to the test. */
+async function openRequest(timeouts) {
+  const { server, client } = await openConnection(timeouts);
   const send = async () => {
     client.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
     const [{ socket }, response] = await once(server, "request");
@@ -30,6 +35,15 @@ test("a connection is closed if its request makes no progress", async () => {
   const { client } = await openRequest({ socketTimeoutMs: 20, keepAliveTimeoutMs: HOUR_MS });
   await once(client, "close");
   expect(client.bytesRead).toBe(0);
+});
+
+test("the timeout of a request also applies before the first request's headers", async () => {
+  const timeouts = { socketTimeoutMs: HOUR_MS, keepAliveTimeoutMs: 3_000 };
+  const { server, client } = await openConnection(timeouts);
+  client.write("GET / HTTP/1.1\r\n");
+  const [socket] = await once(server, "connection");
+  await until("a timeout applies", () => socket.timeout > 0);
+  expect(socket.timeout).toBe(HOUR_MS);
 });
 
 test("the timeout follows whether a request is in progress", async () => {
