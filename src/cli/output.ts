@@ -65,6 +65,8 @@ export type Colour = "bold" | "green" | "red" | "yellow";
 
 /** Each of these characters takes one column. Measuring a truncated value would be slow. */
 const NARROW = /^[ -~…]*$/;
+/** Such a mark, like most vowels of Devanagari, takes a column. The library counts no marks. */
+const SPACING_MARK = /\p{Spacing_Mark}/gu;
 /**
  * Lines are joined into writes of at most this size. A pipe of Linux takes such a write whole or
  * not at all, so a message on standard error cannot land inside a line.
@@ -196,7 +198,7 @@ export class Output {
     const names = [...columns];
     const cellOf = (text: string) => ({
       text,
-      width: NARROW.test(text) ? text.length : widthOf(text.normalize()),
+      width: NARROW.test(text) ? text.length : widthOf(text.normalize().replace(SPACING_MARK, " ")),
     });
     const head = names.map((name) => cellOf(name.toUpperCase()));
     const body = rows.map((row) => names.map((name) => cellOf(oneLine(String(row[name] ?? "-")))));

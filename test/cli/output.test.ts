@@ -34,6 +34,17 @@ test("aligns columns by the width that a terminal gives each character", async (
   );
 });
 
+test.each([
+  ["हिन्दी", 5],
+  ["भारत", 4],
+  ["தமிழ்", 4],
+  ["สวัสดี", 4],
+])("in %s, only the marks that take space count as columns", async (name, width) => {
+  expect(await printedBy(true, (output) => output.table([{ language: name, n: 1 }]))).toBe(
+    `LANGUAGE  N\n${name}${" ".repeat(10 - width)}1\n`,
+  );
+});
+
 test("a table does not need Intl.Segmenter, which crashes without ICU's full data", async () => {
   const segment = vi.spyOn(Intl.Segmenter.prototype, "segment");
   onTestFinished(() => segment.mockRestore());
