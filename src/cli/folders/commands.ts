@@ -63,6 +63,7 @@ Each key becomes a file, and each changed file is replaced by a rename. The prog
 folder holds one whole revision that it has not yet accepted. If it fails, the next pull repeats it.
 The variable QUORATE_REVISION has that revision.
 --delete spares the files that Git ignores, and asks before it deletes most of the folder's files.
+A .gitignore is skipped if it would stop ignoring a local file.
 ${EXCLUSIONS}
 
 Examples:
@@ -164,7 +165,7 @@ function addPullCommand(program: Command): void {
     .addArgument(folderArgument())
     .argument("[program...]", "the program to run after a change, after --")
     .option("--delete", "also delete the files that have no key")
-    .option("--include-ignored", "with --delete, also delete the files that Git ignores")
+    .option("--include-ignored", "do not protect the files that Git ignores")
     .option("--yes", "delete without confirmation, even most of the folder's files")
     .addOption(excludeOption())
     .option("--dry-run", "list every change, write nothing, and run no program")

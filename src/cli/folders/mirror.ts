@@ -7,9 +7,8 @@ import { Output } from "../output.ts";
 import { Progress } from "../progress.ts";
 import type { IsExcluded } from "./exclusions.ts";
 import type { Folder } from "./folder.ts";
-import { RULES_FILE } from "./git-ignore.ts";
 import { KeyTree } from "./key-tree.ts";
-import { isFolderName, problemOfName, segmentsOf, type SkipReason } from "./names.ts";
+import { isFolderName, problemOfName, type SkipReason } from "./names.ts";
 import { type ApplyOptions, applyPlan, removalsOf } from "./pull-apply.ts";
 import { RulesAroundPull } from "./pull-ignored.ts";
 import { planPull, type PullPlan } from "./pull-plan.ts";
@@ -18,7 +17,7 @@ import { STAGING_PATH_BYTES } from "./staging.ts";
 export interface MirrorOptions {
   readonly folder: Folder;
   readonly deletes: boolean;
-  /** Whether the files that Git ignores are deleted too. */
+  /** Whether the files that Git ignores are treated like any others. */
   readonly includesIgnored: boolean;
   readonly isExcluded: IsExcluded;
 }
@@ -80,8 +79,6 @@ export class Mirror {
     const isSpared = (name: string): boolean => this.#unwritten.has(name) || isExcluded(name);
     const rules = new RulesAroundPull(folder, this.#tree);
     const isIgnored = (name: string): boolean => !includesIgnored && rules.ignores(name);
-    // Whether a rules file may be changed or deleted depends on all files below it.
-    if (deletes && [...(this.#changed ?? [])].some(isRulesFile)) this.#changed = null;
     if (folder.identity() !== this.#identity) {
       this.#changed = null;
       this.#verified.clear();
@@ -89,7 +86,8 @@ export class Mirror {
     const [verified, progress] = [this.#verified, this.#progress];
     try {
       const options = { folder, deletes, isSpared, isIgnored, verified, progress };
-      return rules.keptIn(planPull(this.#tree.root, this.#changed, options));
+      const plan = planPull(this.#tree.root, this.#changed, options);
+      return includesIgnored ? plan : rules.keptIn(plan);
     } finally {
       progress.end();
     }
@@ -143,10 +141,6 @@ export class Mirror {
 function problemOfValue(name: string, value: Uint8Array | LockReason): SkipReason | null {
   if (typeof value === "string") return value;
   return isFolderName(name) && value.length > 0 ? "folder_value" : null;
-}
-
-function isRulesFile(name: string): boolean {
-  return segmentsOf(name).at(-1) === RULES_FILE;
 }
 
 function withoutSlash(name: string): string {

@@ -44,8 +44,10 @@ export interface PullPlan {
   readonly skipped: Map<string, SkipReason>;
   /** The files and folders without a key that stay because Git ignores them. */
   readonly ignored: string[];
-  /** The `.gitignore` files without a key that stay because they are above such an entry. */
+  /** The `.gitignore` files without a key that stay because a local file needs their rules. */
   readonly keptRules: readonly string[];
+  /** The local files that Git would no longer ignore if the skipped rules were written. */
+  readonly exposed: readonly string[];
   /** The number of compared keys that already have a file, with any content. */
   sharedFiles: number;
 }
@@ -112,6 +114,7 @@ class Planner {
     skipped: new Map(),
     ignored: [],
     keptRules: [],
+    exposed: [],
     sharedFiles: 0,
   };
   /** The name that was read last, for an error. */

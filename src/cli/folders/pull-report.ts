@@ -42,13 +42,15 @@ export function printSkipped({ output, prefix }: Reported, mirror: Mirror): Skip
   return [...skipped.values()];
 }
 
-/** Returns a notice for each entry that stays although it has no key. */
-export function sparedNotices({ folder }: Reported, { ignored, keptRules }: PullPlan): string[] {
+/** Returns a notice for each entry without a key that the rules of Git protect. */
+export function sparedNotices({ folder }: Reported, plan: PullPlan): string[] {
+  const { ignored, keptRules, exposed } = plan;
   const notice = (name: string, reason: string): string =>
     `kept ${folder.display(name)}, ${reason}; --include-ignored deletes it`;
   return [
     ...ignored.map((name) => notice(name, "which Git ignores")),
     ...keptRules.map((name) => notice(name, "whose folder has files that Git ignores")),
+    ...exposed.map((name) => `Git would no longer ignore ${folder.display(name)}`),
   ];
 }
 

@@ -123,3 +123,19 @@ test("a watch drops the rule of a spared file only when that file is gone", asyn
   await setKeys(cli, prefix, { "db.conf": "3" });
   await expect.poll(() => filesOf(folder)[".gitignore"]).toBe("*.log");
 });
+
+test("a pull without --delete keeps a rule that later pulls and pushes need", async () => {
+  const [local, keys] = [{ ".gitignore": ".env", ".env": "secret" }, { ".gitignore": "*.log" }];
+  const { prefix, folder, pull } = await prepare({}, { ...keys, "db.conf": "2" });
+  writeFiles(folder, local);
+  const notice = `Git would no longer ignore ${folder}/.env`;
+  for (const flags of [["--dry-run"], []]) {
+    const result = await cli.call(["pull", prefix, folder, ...flags]);
+    expect(result).toMatchObject({ code: 6, stderr: expect.stringContaining(notice) });
+  }
+  expect((await cli.call(["push", folder, prefix, "--yes"])).code).toBe(3);
+  await pull();
+  expect(filesOf(folder)).toEqual({ ...KEYS, ...local, "db.conf": "2" });
+  expect((await cli.call(["pull", prefix, folder, "--include-ignored"])).code).toBe(0);
+  expect(filesOf(folder)).toEqual({ ...KEYS, ...local, ...keys, "db.conf": "2" });
+});

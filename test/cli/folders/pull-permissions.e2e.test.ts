@@ -47,6 +47,18 @@ describe.runIf(canDropPrivileges)("without privileges", () => {
     expect(readdirSync(folder).sort()).toEqual(["a", "disk", "lost+found", "private"]);
   });
 
+  test("a folder that it cannot read stops only a .gitignore that drops its rule", async () => {
+    const folder = writeFiles(temporaryFolder(), { ".gitignore": "private/" });
+    for (const name of ["private", "other"]) {
+      mkdirSync(join(folder, name));
+      giveAway(join(folder, name), 0o700);
+    }
+    await setKeys(cli, "rules/", { ".gitignore": "private/\n*.log" });
+    expect(pull("rules/", folder).status).toBe(0);
+    await setKeys(cli, "rules/", { ".gitignore": "*.log" });
+    expect(pull("rules/", folder).status).toBe(6);
+  });
+
   test.for([
     ["a public file", 0o644, OTHER_GROUP, 0o644],
     ["an unreadable file", 0o600, OTHER_GROUP, 0o600],
