@@ -39,6 +39,7 @@ export class RulesAroundPull {
       .filter((name) => !foldersAbove(name).some((above) => folders.has(above)))
       .flatMap((name) => [...this.#exposedIn(name, after)]);
     const kept = new Set(exposed.flatMap(foldersAbove).map((name) => name + RULES_FILE));
+    // Each further round has fewer changes, even if another program changes the folder meanwhile.
     if (!changes.keys().some((name) => kept.has(name))) return plan;
     // A remaining change may expose another file, if its rule was to move into a kept file.
     return this.keptIn(withoutChangesOf(kept, plan, exposed));
