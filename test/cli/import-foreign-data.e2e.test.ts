@@ -150,6 +150,15 @@ test("two prefixes that share a lease can be imported one after the other", asyn
   expect(await copy("--prefix", "web/")).toMatchObject({ code: 0, touched: ["key web/leased"] });
 });
 
+test("an import can be repeated after etcd has deleted another key of a shared lease", async () => {
+  const { source, copy } = await twoClusters({
+    theirs: ["lease grant 1h", "put shop/leased 1 --lease 1", "put web/leased 1 --lease 1"],
+  });
+  for (const prefix of ["web/", "shop/"]) expect((await copy("--prefix", prefix)).code).toBe(0);
+  await runAll(source, "del web/leased", "put shop/color new");
+  expect(await copy(...PREFIX)).toMatchObject({ code: 0, touched: ["key shop/color"] });
+});
+
 /** Follows the prefix through a link that calls `onLeaseRead` for each read of a lease. */
 async function followThrough(onLeaseRead: () => Fault | Promise<Fault>) {
   const { source, target, client, command } = await twoClusters({ ours: ["put payroll/a 1"] });

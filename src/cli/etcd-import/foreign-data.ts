@@ -66,19 +66,19 @@ export async function refuseForeignLease(
 
 /**
  * The keys of a lease expire together, so its ID must not belong to other keys of the target. A
- * lease that has one of those keys in etcd too was copied with another prefix.
+ * lease that has any of its keys in etcd too was copied by an earlier import.
  */
 export async function refuseLeaseOfOthers(
   prefix: string,
   { id, keys, readKeysInEtcd }: TargetLease,
 ): Promise<void> {
   const start = textToByteString(prefix);
-  const outside = keys.filter((key) => !key.startsWith(start));
-  if (outside[0] === undefined) return;
+  const outside = keys.find((key) => !key.startsWith(start));
+  if (outside === undefined) return;
   const theirs = new Set(await readKeysInEtcd());
-  if (outside.some((key) => theirs.has(key))) return;
+  if (keys.some((key) => theirs.has(key))) return;
   throw new CommandError(
-    `lease ${id} of etcd cannot be imported, as ${quoteName(outside[0])} has a lease with that ` +
+    `lease ${id} of etcd cannot be imported, as ${quoteName(outside)} has a lease with that ` +
       "ID in this cluster: move the keys of one side to a new lease, and import again",
     EXIT.failed,
   );
