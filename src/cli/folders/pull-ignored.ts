@@ -40,7 +40,7 @@ export class RulesAroundPull {
       .flatMap((name) => [...this.#exposedIn(name, after)]);
     const kept = new Set(exposed.flatMap(foldersAbove).map((name) => name + RULES_FILE));
     // Each further round has fewer changes, even if another program changes the folder meanwhile.
-    if (!changes.keys().some((name) => kept.has(name))) return plan;
+    if (![...changes.keys()].some((name) => kept.has(name))) return plan;
     // A remaining change may expose another file, if its rule was to move into a kept file.
     return this.keptIn(withoutChangesOf(kept, plan, exposed));
   }
@@ -60,8 +60,10 @@ export class RulesAroundPull {
         const ignoresLink = (git: GitIgnore) => git.ignores(entry) || git.ignores(`${entry}/`);
         if (ignoresLink(this.#before) && !ignoresLink(after)) yield entry;
       } else if (!after.ignores(`${entry}/`)) {
-        const below = this.#exposedIn(`${entry}/`, after);
-        yield* this.#before.ignores(`${entry}/`) ? below.take(1) : below;
+        for (const below of this.#exposedIn(`${entry}/`, after)) {
+          yield below;
+          if (this.#before.ignores(`${entry}/`)) break;
+        }
       }
     }
   }
