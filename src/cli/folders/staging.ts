@@ -176,11 +176,23 @@ export class Staging {
  * takes all its files at once, so it fails instead of putting a part of them in place.
  */
 export function removeLeftover(folder: Folder, name: string): void {
-  const taken = folder.pathOf(parentOf(name) + newSegment());
+  const taken = parentOf(name) + newSegment();
   unlessRefused(() => {
-    renameSync(folder.pathOf(name), taken);
-    rmSync(taken, { recursive: true, force: true });
+    renameSync(folder.pathOf(name), folder.pathOf(taken));
+    const segments = folder.stat(taken)?.isDirectory() === true ? folder.list(taken) : [];
+    // A rename that the other pull has already begun can still move one entry out.
+    for (const segment of segments) {
+      unlessRefused(() => removeAtomically(folder, `${taken}/${segment}`));
+    }
+    rmSync(folder.pathOf(taken), { recursive: true, force: true });
   });
+}
+
+/** An entry that another process renames meanwhile is either whole or gone. */
+function removeAtomically(folder: Folder, name: string): void {
+  const renamed = folder.pathOf(parentOf(name) + newSegment());
+  renameSync(folder.pathOf(name), renamed);
+  rmSync(renamed, { recursive: true, force: true });
 }
 
 function newSegment(): string {

@@ -1,7 +1,16 @@
 /** `quorate pull` while another pull or program changes its folder. */
-import { existsSync, readdirSync, renameSync, rmSync, symlinkSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  openSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+} from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { STAGING } from "../../../src/cli/folders/pull-plan.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { until } from "../../support/until.ts";
 import { CliFixture } from "../fixture.ts";
@@ -21,11 +30,38 @@ test("a pull whose staged files another one is removing changes nothing", async 
   const args = ["pull", "two/", folder];
   // The first has staged three files, and the second has removed at least one of them.
   const finishFirst = await pausedAfter(cli, 6, args);
-  const finishSecond = await pausedAfter(cli, 2, args);
+  const finishSecond = await pausedAfter(cli, 3, args);
   const { code, stderr } = await finishFirst();
   expect([code, pulledFilesOf(folder)]).toEqual([3, {}]);
   expect(stderr).toContain("another pull");
   expect([(await finishSecond()).code, filesOf(folder)]).toEqual([0, files]);
+});
+
+// The kernel finds the folder of a rename's source before it locks that folder. A descriptor of the
+// staging folder stands for a rename that is between those steps.
+test.runIf(process.platform === "linux").for([1, 2, 3])(
+  "a rename that has begun moves all staged files or none, after %d steps of their removal",
+  async (changes) => {
+    await setKeys(cli, "begun/", { other: "1" });
+    const files = { "sites/a": "1", "sites/b": "1", "sites/c": "1", "sites/d": "1" };
+    const folder = temporaryFolder();
+    const staging = openSync(writeFiles(join(folder, `${STAGING}00000000`), files), "r");
+    const finish = await pausedAfter(cli, changes, ["pull", "begun/", folder]);
+    const source = `/proc/self/fd/${staging}/sites`;
+    const isMoved = existsSync(source);
+    if (isMoved) renameSync(source, join(folder, "sites"));
+    closeSync(staging);
+    expect((await finish()).code).toBe(0);
+    expect(filesOf(folder)).toEqual({ other: "1", ...(isMoved ? files : {}) });
+  },
+);
+
+test("a link with the name of a staging folder is removed, and not followed", async () => {
+  await setKeys(cli, "linked/", { a: "1" });
+  const [folder, outside] = [temporaryFolder(), writeFiles(temporaryFolder(), { mine: "1" })];
+  symlinkSync(outside, join(folder, `${STAGING}00000000`));
+  expect((await cli.start(["pull", "linked/", folder]).ended).code).toBe(0);
+  expect([readdirSync(folder), filesOf(outside)]).toEqual([["a"], { mine: "1" }]);
 });
 
 test("a pull that has lost one of its staging folders changes nothing", async () => {
