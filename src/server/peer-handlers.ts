@@ -105,7 +105,7 @@ export function peerHandlers(parts: NodeComponents, target: PeerTarget): PeerHan
 }
 
 async function helloReply(
-  { self, peerRegistry, peers, transport, opened: { node } }: NodeComponents,
+  { self, peerRegistry, peers, transport, service, store, opened: { node } }: NodeComponents,
   target: PeerTarget,
   sender: Sender,
 ) {
@@ -121,7 +121,10 @@ async function helloReply(
     await new Promise<void>((resolve) => peerRegistry.record(from, sender, resolve));
     // A node sends a hello to all members as soon as it has started.
     const hasReturned = transport.retryNow(from);
-    if (hasReturned && target.isRunning()) node.enqueue({ type: "reachable", peer: from });
+    if (target.isRunning()) {
+      if (hasReturned) node.enqueue({ type: "reachable", peer: from });
+      service.reports.onHello(sender).catch(store.guard.reporter("the report of a member"));
+    }
   }
   return {
     name: self.id,

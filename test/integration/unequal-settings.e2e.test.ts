@@ -63,19 +63,23 @@ test("a small quota on one member refuses growth by name, and keeps the history"
   expect(await firstValue()).toBeUndefined();
 });
 
-test("the longest retention of the history applies, also while its member is down", async () => {
+test.for([
+  ["the same leader", "n3"],
+  ["a new leader", "n2"],
+])("a raised retention applies at once under %s, while its member is down", async ([, name]) => {
   const { members, restart } = await startCluster({ settings: { "history-seconds": 1 } });
-  const [n1, , n3] = members;
-  await restart(n1, { "history-seconds": 3_600 });
+  const [n1, n2, n3] = members;
+  const leader = name === "n3" ? n3 : n2;
   await lead(n3);
-  // Until its next poll, the leader has the report from before the restart.
-  await n3.process.waitForLog(/differ in --history-seconds \(n1: 3600, n2: 1, n3: 1\)/);
-  const revision = Number((await put(n3, "k", "first")).body["mod_revision"]);
-  await put(n3, "k", "second");
-  const read = async () => (await call(`${n3.url}/v1/kv/k?revision=${revision}`)).body;
+  await restart(n1, { "history-seconds": 3_600 });
+  const revision = Number((await put(n1, "k", "first")).body["mod_revision"]);
+  await put(n1, "k", "second");
   await n1.stop();
+  await lead(leader);
+  const read = async () => (await call(`${leader.url}/v1/kv/k?revision=${revision}`)).body;
   await sleep(4_000);
   expect(await read()).toMatchObject({ value: "first" });
+  await leader.process.waitForLog(/differ in --history-seconds \(n1: 3600, n2: 1, n3: 1\)/);
   n1.start();
   await until("the compaction", async () => (await read())["code"] === "REVISION_COMPACTED");
 });

@@ -6,6 +6,7 @@ import type { NodeId, Term } from "../../core/raft/types.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
+import type { Sender } from "../../net/peer/wire/identity.ts";
 import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
 import type { NodeReport } from "../../net/peer/wire/report-codec.ts";
 
@@ -27,6 +28,8 @@ export interface MemberCapacity {
 export interface KnownReport {
   readonly report: NodeReport;
   readonly at: Millis;
+  /** The member's latest known process when the report was requested. */
+  readonly process: string | undefined;
 }
 
 export interface KnownCapacity {
@@ -48,6 +51,7 @@ export class MemberReports {
   readonly #deps: MemberReportsDeps;
   readonly #reports = new Map<NodeId, KnownReport>();
   readonly #capacities = new Map<NodeId, KnownCapacity>();
+  readonly #processes = new Map<NodeId, string>();
   #lastRefresh: Refresh | null = null;
 
   constructor(deps: MemberReportsDeps) {
@@ -62,6 +66,18 @@ export class MemberReports {
     return this.#reports.get(id);
   }
 
+  /** Whether the member has reported, and is not known to have restarted since. */
+  isCurrent(id: NodeId): boolean {
+    const known = this.#reports.get(id);
+    return known !== undefined && known.process === this.#processes.get(id);
+  }
+
+  /** Fetches the report of a member that has restarted, because its settings may have changed. */
+  async onHello({ from, incarnation, start }: Sender): Promise<void> {
+    this.#processes.set(from, `${incarnation} ${start}`);
+    if (!this.isCurrent(from)) await this.fetch(from, this.#deps.timeouts.requestMs);
+  }
+
   capacityOf(id: NodeId): KnownCapacity | undefined {
     return this.#capacities.get(id);
   }
@@ -69,10 +85,13 @@ export class MemberReports {
   /** Asks another node for its report. Resolves to null if it does not respond. */
   async fetch(id: NodeId, timeoutMs: number): Promise<NodeReport | null> {
     const { calls, clock } = this.#deps;
+    const process = this.#processes.get(id);
     const report = await calls.report(id, null, timeoutMs).catch(asCallError);
     if (report instanceof PeerCallError) return null;
     this.#forgetRemoved();
-    this.#reports.set(id, { report, at: clock.now() });
+    // A late response from before a restart must not replace the current report.
+    if (process === this.#processes.get(id) || !this.isCurrent(id))
+      this.#reports.set(id, { report, at: clock.now(), process });
     return report;
   }
 
@@ -98,7 +117,7 @@ export class MemberReports {
 
   #forgetRemoved(): void {
     const { members } = this;
-    for (const table of [this.#reports, this.#capacities])
+    for (const table of [this.#reports, this.#capacities, this.#processes])
       for (const id of table.keys()) if (!members.includes(id)) table.delete(id);
   }
 }

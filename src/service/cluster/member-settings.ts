@@ -1,6 +1,7 @@
 /**
  * The settings of all members that affect the others, from their reports. The leader polls them
- * often. Other nodes poll rarely, so that a new leader knows the settings of a member that is down.
+ * often. Every node also fetches them from a member that has restarted, so that a new leader knows
+ * the settings of a member that is down.
  */
 import { mayGrow } from "../../core/kv/quota.ts";
 import type { KvStore } from "../../core/kv/store.ts";
@@ -49,7 +50,7 @@ export class MemberSettings {
   #poll: { readonly term: Term; readonly at: Millis } | null = null;
   /** The term and the warnings of the latest poll that has ended. */
   #polled: { readonly term: Term; readonly warnings: readonly string[] } | null = null;
-  /** Since when this node has waited for the first report of a member. */
+  /** Since when this node has waited for the report of a new or restarted member. */
   #awaitedSince = new Map<NodeId, Millis>();
 
   constructor(deps: MemberSettingsDeps) {
@@ -67,13 +68,13 @@ export class MemberSettings {
   }
 
   /**
-   * The settings that decide what may be deleted. Null while a member has never reported to this
-   * node. That wait is limited, because the member may be gone for good.
+   * The settings that decide what may be deleted. Null while a member has not reported to this node
+   * since its start. That wait is limited, because the member may be gone for good.
    */
   ofAllMembers(): readonly SharedSettings[] | null {
-    const { clock, reports, timeouts } = this.#deps;
+    const { clock, leaders, reports, timeouts } = this.#deps;
     const now = clock.now();
-    const unknown = reports.members.filter((id) => this.of(id) === undefined);
+    const unknown = reports.members.filter((id) => id !== leaders.self && !reports.isCurrent(id));
     this.#awaitedSince = new Map(unknown.map((id) => [id, this.#awaitedSince.get(id) ?? now]));
     const isWaiting = [...this.#awaitedSince.values()].some((at) => now - at < timeouts.absenceMs);
     return isWaiting ? null : [...this.#all().values()];

@@ -150,6 +150,31 @@ test("a new leader keeps the history of a member that is down, by its last repor
   expect(settings.largestLimits(1 as Term).ageMs).toBe(30 * 86_400_000);
 });
 
+const helloOfThird = (start: number) => ({ from: IDS[2], incarnation: "a", start });
+
+test("a node fetches the report of a member once after each of its starts", async () => {
+  const third = { settings: settingsOf() };
+  const { settings, reports, state, poll } = viewOf(settingsOf(), third);
+  for (const start of [1, 1, 1]) await reports.onHello(helloOfThird(start));
+  third.settings = MONTH.settings;
+  for (const start of [2, 2, 2]) await reports.onHello(helloOfThird(start));
+  expect(state.calls).toBe(2);
+  state.isDown = true;
+  await poll();
+  expect(settings.largestLimits(1 as Term).ageMs).toBe(30 * 86_400_000);
+});
+
+test("a leader waits a limited time for the report of a member that has restarted", async () => {
+  const { settings, reports, state, poll } = viewOf(settingsOf(), MONTH);
+  await reports.onHello(helloOfThird(1));
+  await poll();
+  state.isDown = true;
+  await reports.onHello(helloOfThird(2));
+  expect(settings.largestLimits(1 as Term).ageMs).toBe(Number.MAX_SAFE_INTEGER);
+  state.now += 60_000;
+  expect(settings.largestLimits(1 as Term).ageMs).toBe(30 * 86_400_000);
+});
+
 test("the reports tell which backups each member keeps", () => {
   const members = [
     { ...BACKUPS, backupKeep: "2", backupEvery: "90s" },
