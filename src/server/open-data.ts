@@ -1,7 +1,7 @@
 /** The startup stages that lock the data directory and establish the identity of the node. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import type { DataDirectory } from "./bootstrap/directory/data-directory.ts";
+import { type DataDirectory, prepareDataDirectory } from "./bootstrap/directory/data-directory.ts";
 import { memberPathsOf } from "./bootstrap/directory/member-directory.ts";
 import { deleteOlderCopies } from "./bootstrap/directory/removed-data.ts";
 import { shouldJoin } from "./bootstrap/join.ts";
@@ -11,7 +11,7 @@ import { reportIfSwapWaits } from "./bootstrap/swap/emptied-member.ts";
 import { SWAP_FILE } from "./bootstrap/swap/status.ts";
 import { checkFirstStart, waitingMessage } from "./bootstrap/first-start.ts";
 import { settleFounding } from "./bootstrap/founding.ts";
-import { loadOrCreateIdentity } from "./bootstrap/load-identity.ts";
+import { loadOrCreateIdentity, newFounderIdentity } from "./bootstrap/load-identity.ts";
 import { forceNewCluster } from "./offline/force-new-cluster.ts";
 import { LocalIdentity } from "./bootstrap/local-identity.ts";
 import { joinViaPeerPort, type PeerJoinOptions } from "./bootstrap/peer-join.ts";
@@ -37,6 +37,13 @@ import { warnOfFullDisk } from "./space-monitor.ts";
 interface StageInput extends Pick<PeerJoinOptions, "releasePeerPort"> {
   readonly directory: DataDirectory;
   readonly gate: Gate;
+}
+
+/** Creates or migrates the data directory. Rejects as `prepareDataDirectory` does. */
+export function prepareDirectory(context: Context): Promise<DataDirectory> {
+  const { config } = context;
+  if (shouldJoin(config) || config.forcesNewCluster) return prepareDataDirectory(context);
+  return prepareDataDirectory({ ...context, newFounder: () => newFounderIdentity(config) });
 }
 
 /**

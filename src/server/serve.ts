@@ -3,7 +3,7 @@
  *
  * - `choosePorts`: the system chooses the ports of a lone node on port 0.
  * - `createContext`: certificates, metrics, the request layer and the job runner.
- * - `prepareDataDirectory`: `decideStartup` chooses to create, open, join, convert or refuse.
+ * - `prepareDirectory`: `decideStartup` chooses to create, open, join, convert or refuse.
  * - `openClientPort`: probes respond, and the gate holds back other requests.
  * - `prepareData`: a swap from etcd completes, or a member that was added again rejoins.
  * - `openDisk`: the data directory is locked.
@@ -15,7 +15,7 @@
 import { ReadOnlyNodeDisk } from "../core/storage/disk.nodejs.ts";
 import { DamageError, StorageError } from "../core/storage/storage-error.ts";
 import { damageAdvice } from "./bootstrap/diagnosis/at-start.ts";
-import { nodeDirectoryOf, prepareDataDirectory } from "./bootstrap/directory/data-directory.ts";
+import { nodeDirectoryOf } from "./bootstrap/directory/data-directory.ts";
 import { choosePorts } from "./bootstrap/choose-ports.ts";
 import { listen, reserveAddresses, attachTlsOptions } from "./bootstrap/listen.ts";
 import { checkPortsOfNewMember } from "./bootstrap/new-member-ports.ts";
@@ -36,6 +36,7 @@ import {
   deleteOlderData,
   openDisk,
   prepareData,
+  prepareDirectory,
   resolveIdentity,
 } from "./open-data.ts";
 import { openGate } from "./open-gate.ts";
@@ -83,7 +84,7 @@ async function runStages(options: StartOptions): Promise<RunningNode> {
   const context = await createContext({ ...options, config: await choosePorts(options.config) });
   const { config, log } = context;
   await checkPortsOfNewMember(config);
-  const directory = await prepareDataDirectory(context);
+  const directory = await prepareDirectory(context);
   const { gate, clients } = await openClientPort(context);
   const releasePeerPort = await reserveAddresses(config.peerListen, "--peer-listen");
   await prepareData({ directory, gate, releasePeerPort }, context);

@@ -49,14 +49,8 @@ export async function loadOrCreateIdentity(
   },
 ): Promise<NodeIdentity> {
   const { log } = options;
-  const { name, peerUrl, initialCluster, join } = config;
-  const fresh = initialMemberIdentity(
-    name,
-    initialCluster ?? new Map([[name, peerUrl]]),
-    saltWithClusterToken(config),
-  );
-  const founders = shouldJoin(config) ? 1 : (initialCluster?.size ?? 1);
-  const found = await readOrReplace(disk, fresh, { config, log });
+  const { join } = config;
+  const found = await readOrReplace(disk, configuredIdentity(config), { config, log });
   if (found !== null && !joinsInstead(found, disk, config)) {
     const identity = identityMatchesSettings(found, config)
       ? found
@@ -65,11 +59,24 @@ export async function loadOrCreateIdentity(
     if (join.length > 0) await logIgnoredJoin(identity, join, options);
     return identity;
   }
-  let identity = config.derivesEtcdIds && founders === 1 ? withEtcdIds(fresh, config) : fresh;
+  let identity: NodeIdentity;
   if (join.length > 0) identity = await joinCluster(disk, config, options);
   else if (shouldJoin(config)) identity = await options.joinViaPeerPort(await incarnationOf(disk));
+  else identity = newFounderIdentity(config);
   await new Promise<void>((resolve) => writeIdentity(disk, identity, resolve));
   return identity;
+}
+
+/** Creates the identity with which a node founds the cluster that its settings describe. */
+export function newFounderIdentity(config: Config): NodeIdentity {
+  const identity = configuredIdentity(config);
+  return config.derivesEtcdIds && identity.voters === 1 ? withEtcdIds(identity, config) : identity;
+}
+
+function configuredIdentity(config: Config): NodeIdentity {
+  const { name, peerUrl, initialCluster } = config;
+  const founders = initialCluster ?? new Map([[name, peerUrl]]);
+  return initialMemberIdentity(name, founders, saltWithClusterToken(config));
 }
 
 /** A founder whose start ended before it had a log, as after a refused restore, may still join. */

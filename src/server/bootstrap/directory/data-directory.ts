@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { Config } from "../../config/config.ts";
-import { IDENTITY_FILE } from "../../../core/driver/identity.ts";
+import { IDENTITY_FILE, type NodeIdentity } from "../../../core/driver/identity.ts";
 import type { Log } from "../../process/log.ts";
 import { makePrivate, describeFsError } from "../../../core/storage/files.nodejs.ts";
 import { DamageError, StorageError } from "../../../core/storage/storage-error.ts";
@@ -24,6 +24,7 @@ import {
   moveSupersededFiles,
   SUPERSEDED_DIRECTORY,
 } from "./migration.ts";
+import { removeStagedFounder, writeNewFounder } from "./new-founder.ts";
 import { withLockedDisk } from "../offline-disk.ts";
 import { SWAP_ADVICE } from "../swap/advice.ts";
 import { deletedDataMessage, foreignFileMessage, refusalMessage } from "./refusals.ts";
@@ -50,6 +51,8 @@ export interface PrepareOptions {
   readonly log: Pick<Log, "info" | "warn">;
   readonly signal: AbortSignal;
   readonly files?: DurableFiles;
+  /** Creates the identity for a new `member/`. Absent if the node does not found a cluster. */
+  readonly newFounder?: () => NodeIdentity;
 }
 
 /** Bounds the repair loop, in case another process keeps undoing the repairs. */
@@ -76,9 +79,12 @@ async function decideAndRepair(options: PrepareOptions): Promise<DataDirectory> 
   const joins = shouldJoin(config);
   const startsEmpty = !joins && (initialCluster?.size ?? 1) === 1 && restoreFrom === null;
   const settings = { convertsEtcdData, joins, startsEmpty };
+  // Only a directory without an identity is searched, and a repair may write the identity.
+  let foreignFile: string | null = null;
   for (let repairs = 0; repairs < REPAIRS_MAX; repairs++) {
     const paths = memberPathsOf(dataDir, walDir);
     const contents = await describeDirectory(paths, { convertsEtcdData, signal });
+    foreignFile ??= contents.foreignFile;
     const decision = decideStartup(contents, settings);
     if (decision.action === "refuse") {
       const message = refusalMessage(decision.refusal, paths, contents);
@@ -94,8 +100,8 @@ async function decideAndRepair(options: PrepareOptions): Promise<DataDirectory> 
     }
     const { action } = decision;
     if (action !== "convert" && decision.location === "top") return { path: dataDir, action };
-    if (contents.foreignFile !== null && action !== "convert") {
-      log.warn(`${foreignFileMessage(dataDir, contents.foreignFile)}, which is ignored`);
+    if (foreignFile !== null && action !== "convert") {
+      log.warn(`${foreignFileMessage(dataDir, foreignFile)}, which is ignored`);
     }
     makePrivate(resolve(dataDir), (line) => log.warn(line));
     return { path: paths.quorate, action };
@@ -106,7 +112,7 @@ async function decideAndRepair(options: PrepareOptions): Promise<DataDirectory> 
 async function runRepair(
   repair: DirectoryRepair,
   paths: MemberPaths,
-  { log, files = durableFiles }: PrepareOptions,
+  { log, files = durableFiles, newFounder }: PrepareOptions,
 ): Promise<void> {
   const { dataDir, member, quorate } = paths;
   const inMember = (work: () => void) => withLockedDisk(quorate, async () => work());
@@ -114,6 +120,8 @@ async function runRepair(
   await withLockedDisk(dataDir, async () => {
     switch (repair) {
       case "retire-etcd":
+        if (newFounder !== undefined) await writeNewFounder(paths, newFounder, files);
+        removeStagedFounder(paths, files);
         return inMember(() => retireEtcdData(paths, { files }));
       case "update-layout":
         await inMember(() => installGuard(paths, files));

@@ -144,8 +144,8 @@ export function retireEtcdData(paths: MemberPaths, options: RetireOptions = {}):
  * The version is written first, so that older releases refuse every later state.
  */
 export function installGuard(paths: MemberPaths, files: DurableFiles): void {
-  const { member, snap, etcd, layoutFile, startBlocker } = paths;
-  replaceAtomically(files, layoutFile, `${JSON.stringify({ version: LAYOUT_VERSION })}\n`);
+  const { member, snap, etcd, startBlocker } = paths;
+  writeLayoutVersion(paths, files);
   if (isGuardComplete(paths)) return;
   files.mkdir(startBlocker);
   if (!isDirectory(snap)) files.remove(snap);
@@ -154,6 +154,10 @@ export function installGuard(paths: MemberPaths, files: DurableFiles): void {
   files.write(join(etcd.database, GUARD_NOTE), GUARD_TEXT);
   if (!hasWalEntry(paths)) files.mkdir(join(member, "wal"));
   if (isEmptyDirectory(startBlocker)) files.remove(startBlocker);
+}
+
+export function writeLayoutVersion({ layoutFile }: MemberPaths, files: DurableFiles): void {
+  replaceAtomically(files, layoutFile, `${JSON.stringify({ version: LAYOUT_VERSION })}\n`);
 }
 
 /** Whether `installGuard` has nothing to do but to write the version. */
