@@ -5,11 +5,11 @@ import { memberPathsOf } from "./directory/member-directory.ts";
 import { reserveAddresses } from "./listen.ts";
 
 /**
- * A start script would take that directory for a member's data, and let the founder join a cluster
- * that does not exist. Rejects with OperatorError.
+ * That directory would record the founders' addresses, which the operator may have to change. A
+ * start script would also take it for a member's data. Rejects with OperatorError.
  */
 export async function checkPortsOfNewMember(config: Config): Promise<void> {
-  if (!config.convertsEtcdData || existsSync(memberPathsOf(config.dataDir).member)) return;
+  if (!config.convertsEtcdData || existsSync(memberPathsOf(config.dataDir).snap)) return;
   const listeners = [
     ["--client-listen", config.clientListen],
     ["--metrics-listen", config.metricsListen],

@@ -57,6 +57,15 @@ test.for([
     await until(`m${at} is ready`, () => members.logs[at].includes("ready to serve"));
 });
 
+test("a founder that cannot listen leaves an empty member/ empty", async () => {
+  const members = await Members.of(1);
+  onTestFinished(() => members.close());
+  const member = join(members.dataDir(0), "member");
+  mkdirSync(member, { recursive: true });
+  await failToListen(members, members.peerUrl(0));
+  expect(readdirSync(member)).toEqual([]);
+});
+
 test.for([
   { sign: "member", given: "." },
   // As where `member/` is a mount point.
