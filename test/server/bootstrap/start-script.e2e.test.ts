@@ -24,9 +24,10 @@ async function reaches(members: Members, text: string): Promise<boolean> {
 }
 
 function startUntilStep(members: Members, step: number): void {
-  const query = new URLSearchParams({ in: members.dataDir(0), step: String(step) });
-  const killer = new URL(`kill-after-step.ts?${query}`, import.meta.url);
-  members.start(0, [process.execPath, `--import=${killer}`, PROGRAM, "etcd"]);
+  const killer = new URL("kill-after-step.ts", import.meta.url);
+  killer.searchParams.set("in", members.dataDir(0));
+  killer.searchParams.set("step", String(step));
+  members.start(0, [process.execPath, `--import=${killer.href}`, PROGRAM, "etcd"]);
 }
 
 async function killWhileWaiting(members: Members): Promise<void> {
