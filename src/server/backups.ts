@@ -95,6 +95,7 @@ function backupSourceOf(parts: NodeComponents, config: Config): BackupSource {
       return ids?.founding === origin.cluster ? { ...origin, cluster: ids.drawn } : origin;
     },
     isQuarantined: () => service.consistencyCheck.isCorrupt,
+    isCatchingUp: () => service.isCatchingUp,
     isConfirmed: (commands) =>
       peers.members.length === 0 || (service.consistencyCheck.agreed ?? 0) >= commands,
     divergences: () => service.consistencyCheck.divergences,

@@ -56,8 +56,8 @@ export interface BackupHealth {
   /** How far the newest state that can be restored is behind; null if there is none. */
   readonly restorableAgeMs: number | null;
   /**
-   * Like `restorableAgeMs`, but grows while nothing can be restored. Null without an archive, and
-   * for up to one interval at the start.
+   * Like `restorableAgeMs`, but grows while nothing can be restored. Null without an archive, for
+   * up to one interval at the start, and while a restarted node catches up with its leader.
    */
   readonly lagMs: number | null;
   /** The lowest index from which this node can continue the archive; null if it never can. */

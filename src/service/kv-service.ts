@@ -463,6 +463,11 @@ export class KvService {
     this.#caughtUpCallbacks.push(run);
   }
 
+  /** Whether this node has a leader, and may still lack writes from before its start. */
+  get isCatchingUp(): boolean {
+    return !this.#isCaughtUp && this.leadership.leader !== null;
+  }
+
   checks(lostQuorum: string | null = null): readonly Check[] {
     const status = { ...this.raftStatus(), leader: this.leadership.leader };
     return serviceChecks(status, this.#deps.store, {

@@ -1,6 +1,7 @@
 /** The lag that a restarted member reports before it has found the end of the archive. */
 import { expect, test } from "vitest";
 import { BacklogRun } from "../verify/sim/archive-backlog.ts";
+import { coreOf, leaderOf } from "../verify/sim/sim-node.ts";
 
 const INTERVAL_MS = 200;
 const HISTORY_MS = 8_000;
@@ -54,6 +55,25 @@ test("unarchived writes count in a rolling restart while the location is down", 
     const lags = await restart(run, [node]);
     expect(Math.abs(lags.at(-1) - run.trueLagMs)).toBeLessThan(INTERVAL_MS);
   }
+});
+
+test("a member that catches up reports no lag that is too low", async () => {
+  const run = await archiveHistory(10_000);
+  const node = run.nodes.find((each) => each !== leaderOf(run.nodes));
+  node.stop("kill");
+  run.failAll("full");
+  run.isWriting = true;
+  await run.pass(8_000);
+  node.start();
+  const errors = [];
+  for (const end = run.events.now + 1_000; run.events.now < end; await run.runFor(1)) {
+    const { lagMs } = run.archivers.get(node.id);
+    // The alert ignores a node without a leader, which cannot know of the writes that it lacks.
+    const hasLeader = node.isUp && coreOf(node).leader !== null;
+    if (hasLeader && lagMs !== null) errors.push(lagMs - run.trueLagMs);
+  }
+  expect(errors.length).toBeGreaterThan(0);
+  expect(Math.min(...errors)).toBeGreaterThan(-INTERVAL_MS);
 });
 
 test("if no member knows the end of the archive, each says that its lag is a bound", async () => {

@@ -22,6 +22,7 @@ export function startArchiver({ source, target, settings, jobs, lines }): Archiv
       clusterId: () => "abcd",
       origin: () => null,
       isQuarantined: () => false,
+      isCatchingUp: () => false,
       peerMs: 500,
       isConfirmed: () => true,
       divergences: () => 0,

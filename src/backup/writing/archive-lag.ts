@@ -9,9 +9,9 @@
  * been reported, it covers only the writes after that gap.
  *
  * After a node starts, `quorate_backup_log_lag_seconds` can be absent for one `--backup-log-every`
- * interval. If all nodes restart while the backup location is down, the value is only an upper
- * bound. Until the location responds again, `QuorateArchiveLags` can therefore fire although every
- * write is archived.
+ * interval, and while the node catches up with its leader. If all nodes restart while the backup
+ * location is down, the value is only an upper bound. Until the location responds again,
+ * `QuorateArchiveLags` can therefore fire although every write is archived.
  */
 import { comparePoints } from "../layout/archive-format.ts";
 import type { ArchiveQueue } from "./archive-queue.ts";
@@ -50,6 +50,8 @@ export class ArchiveLag {
   /** See `BackupHealth.lagMs`. */
   get ms(): number | null {
     if (!this.#hasOldestEntry || (this.#isStarting && this.#isUpperBound)) return null;
+    // The age of a write that this node has missed shows only once it has the later writes too.
+    if (this.#deps.source.isCatchingUp()) return null;
     return this.restorableAgeMs ?? Math.max(1, this.#uptimeMs, this.#waitingMs);
   }
 

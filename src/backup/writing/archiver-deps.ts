@@ -39,6 +39,8 @@ export interface BackupSource extends LogSource {
   /** The cluster that this one was restored from, if the restore ran on this node. */
   origin(): Origin | null;
   isQuarantined(): boolean;
+  /** See `KvService.isCatchingUp`. */
+  isCatchingUp(): boolean;
   /** Whether a majority has had this node's state digest after this many commands. */
   isConfirmed(commands: number): boolean;
   /** How often this node, as the leader, has seen a member diverge. */

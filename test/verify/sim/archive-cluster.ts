@@ -159,6 +159,7 @@ export class ArchiveCluster {
         // With --restore-from, only the first member knows it.
         origin: () => (node.id === IDS[0] ? this.eras.at(-1).origin : null),
         isQuarantined: () => check.isCorrupt,
+        isCatchingUp: () => service.isCatchingUp,
         peerMs: service.timeouts.peerMs,
         isConfirmed: (commands) => (check.agreed ?? 0) >= commands,
         divergences: () => check.divergences,
