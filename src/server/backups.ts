@@ -1,4 +1,5 @@
 /** Connects the backups and the log archive to a node. */
+import type { Origin } from "../backup/layout/archive-format.ts";
 import { type BackupSettings, backupRankOf, tickMsOf } from "../backup/writing/archive-steps.ts";
 import { Archiver } from "../backup/writing/archiver.ts";
 import type { BackupSource } from "../backup/writing/archiver-deps.ts";
@@ -88,18 +89,20 @@ function backupSourceOf(parts: NodeComponents, config: Config): BackupSource {
       return members && backupRetentions(members);
     },
     clusterId: () => publicClusterId(parts),
-    origin() {
-      // A recovery knows only the founding id of the old cluster.
-      const ids = parts.store.clusterIds;
-      if (origin === null || parts.store.commands === 0) return null;
-      return ids?.founding === origin.cluster ? { ...origin, cluster: ids.drawn } : origin;
-    },
+    origin: () => withPublicId(origin, parts),
     isQuarantined: () => service.consistencyCheck.isCorrupt,
     isCatchingUp: () => service.isCatchingUp,
     isConfirmed: (commands) =>
       peers.members.length === 0 || (service.consistencyCheck.agreed ?? 0) >= commands,
     divergences: () => service.consistencyCheck.divergences,
   };
+}
+
+/** A recovery knows only the founding id of the old cluster. */
+function withPublicId(origin: Origin | null, { store }: NodeComponents): Origin | null {
+  if (origin === null || store.commands === 0) return null;
+  const ids = store.clusterIds;
+  return ids?.founding === origin.cluster ? { ...origin, cluster: ids.drawn } : origin;
 }
 
 function backupSettingsOf(config: Config): BackupSettings {
