@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { chromium } from "playwright-core";
 import { expect } from "vitest";
 import { parse, stringify } from "yaml";
-import { ConsolePage } from "../../integration/console-page.ts";
+import { ConsolePage } from "../../http/console/console-page.ts";
 import { browserPath, launchBrowser } from "../../support/browser.ts";
 import { call } from "../../support/client.ts";
 import { hasSecondLoopback } from "../../support/platform.ts";

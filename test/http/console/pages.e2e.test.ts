@@ -3,14 +3,14 @@ import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { dateTime, localInput } from "../../src/http/console/format.js";
-import { POD } from "../http/console/pod.ts";
-import { browserPath, launchBrowser } from "../support/browser.ts";
-import { basic, call, get, put } from "../support/client.ts";
-import { Cluster, type Member } from "../support/cluster.ts";
+import { dateTime, localInput } from "../../../src/http/console/format.js";
+import { POD } from "./pod.ts";
+import { browserPath, launchBrowser } from "../../support/browser.ts";
+import { basic, call, get, put } from "../../support/client.ts";
+import { Cluster, type Member } from "../../support/cluster.ts";
 import { ConsolePage } from "./console-page.ts";
-import { PROGRAM } from "../support/node-process.ts";
-import { until } from "../support/until.ts";
+import { PROGRAM } from "../../support/node-process.ts";
+import { until } from "../../support/until.ts";
 
 describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "the web UI", () => {
   let browser: Browser;

@@ -1,9 +1,9 @@
 /** The console and the browser's own rules: its connection limit and its password dialog. */
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { browserPath, FOREIGN_HOST, launchBrowser } from "../support/browser.ts";
-import { put } from "../support/client.ts";
-import { Cluster, type Settings } from "../support/cluster.ts";
+import { browserPath, FOREIGN_HOST, launchBrowser } from "../../support/browser.ts";
+import { put } from "../../support/client.ts";
+import { Cluster, type Settings } from "../../support/cluster.ts";
 import { ConsolePage } from "./console-page.ts";
 
 async function startNode(settings: Settings = {}) {

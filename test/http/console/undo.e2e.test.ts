@@ -1,6 +1,6 @@
 /** Repairs another client's mistake in the console. */
 import { expect, test } from "vitest";
-import { browserPath } from "../support/browser.ts";
+import { browserPath } from "../../support/browser.ts";
 import { ConsolePage } from "./console-page.ts";
 import { capture, start } from "./console-site.ts";
 

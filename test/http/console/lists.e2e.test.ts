@@ -1,8 +1,8 @@
 /** The console's lists are empty only if there is nothing. The tests share one node. */
 import { describe, expect, onTestFinished, test } from "vitest";
-import { QuorateClient } from "../../src/client/index.ts";
-import { browserPath } from "../support/browser.ts";
-import { until } from "../support/until.ts";
+import { QuorateClient } from "../../../src/client/index.ts";
+import { browserPath } from "../../support/browser.ts";
+import { until } from "../../support/until.ts";
 import { capture, sharedSite } from "./console-site.ts";
 
 const LOCKS = "[aria-label=Locks]";

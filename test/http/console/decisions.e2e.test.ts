@@ -1,7 +1,7 @@
 /** The console writes only what its user has seen and chosen. The tests share one node. */
 import { describe, expect, test } from "vitest";
-import { browserPath } from "../support/browser.ts";
-import { basic, call } from "../support/client.ts";
+import { browserPath } from "../../support/browser.ts";
+import { basic, call } from "../../support/client.ts";
 import type { ConsolePage } from "./console-page.ts";
 import { capture, sharedSite } from "./console-site.ts";
 

@@ -1,6 +1,6 @@
 /** The console's editor protects a configuration from a value that its application cannot read. */
 import { describe, expect, test } from "vitest";
-import { browserPath } from "../support/browser.ts";
+import { browserPath } from "../../support/browser.ts";
 import { ConsolePage } from "./console-page.ts";
 import { capture, start } from "./console-site.ts";
 

@@ -1,8 +1,8 @@
 /** The console of a cluster that has locks and elections beside its other keys. */
 import { expect, onTestFinished, test } from "vitest";
-import { QuorateClient } from "../../src/client/index.ts";
-import { browserPath } from "../support/browser.ts";
-import { until } from "../support/until.ts";
+import { QuorateClient } from "../../../src/client/index.ts";
+import { browserPath } from "../../support/browser.ts";
+import { until } from "../../support/until.ts";
 import { ConsolePage } from "./console-page.ts";
 import { capture, start } from "./console-site.ts";
 

@@ -2,9 +2,9 @@
 import { join } from "node:path";
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFinished } from "vitest";
-import { browserPath, launchBrowser } from "../support/browser.ts";
-import { call } from "../support/client.ts";
-import { Cluster, type Member } from "../support/cluster.ts";
+import { browserPath, launchBrowser } from "../../support/browser.ts";
+import { call } from "../../support/client.ts";
+import { Cluster, type Member } from "../../support/cluster.ts";
 import { ConsolePage } from "./console-page.ts";
 
 /** Saves the view in both themes and at phone width. */

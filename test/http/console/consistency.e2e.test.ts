@@ -1,11 +1,11 @@
 /** The console shows states that the cluster had, and says when they may be out of date. */
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { clusterAndClient } from "../client/fixtures.ts";
-import { browserPath, launchBrowser } from "../support/browser.ts";
-import { call, put } from "../support/client.ts";
-import type { ClusterOptions, Member } from "../support/cluster.ts";
-import { until } from "../support/until.ts";
+import { clusterAndClient } from "../../client/fixtures.ts";
+import { browserPath, launchBrowser } from "../../support/browser.ts";
+import { call, put } from "../../support/client.ts";
+import type { ClusterOptions, Member } from "../../support/cluster.ts";
+import { until } from "../../support/until.ts";
 import { ConsolePage } from "./console-page.ts";
 
 async function start(options: ClusterOptions) {

@@ -1,10 +1,10 @@
 /** The console when its session ends, its user changes, or its node goes away. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { browserPath } from "../support/browser.ts";
-import { basic, call } from "../support/client.ts";
-import { Cluster, type Member } from "../support/cluster.ts";
-import { isProxyMissing, startProxy } from "../support/example-proxy.ts";
-import { eventually, until } from "../support/until.ts";
+import { browserPath } from "../../support/browser.ts";
+import { basic, call } from "../../support/client.ts";
+import { Cluster, type Member } from "../../support/cluster.ts";
+import { isProxyMissing, startProxy } from "../../support/example-proxy.ts";
+import { eventually, until } from "../../support/until.ts";
 import type { ConsolePage } from "./console-page.ts";
 import { capture, sharedBrowser } from "./console-site.ts";
 

@@ -1,7 +1,7 @@
 /** The console takes back one change, as one revision. The tests share one node. */
 import type { Route } from "playwright-core";
 import { describe, expect, test } from "vitest";
-import { browserPath } from "../support/browser.ts";
+import { browserPath } from "../../support/browser.ts";
 import type { ConsolePage } from "./console-page.ts";
 import { capture, sharedSite } from "./console-site.ts";
 

@@ -1,6 +1,6 @@
 /** The console shows what each version has changed, and can keep values off the screen. */
 import { describe, expect, test } from "vitest";
-import { browserPath } from "../support/browser.ts";
+import { browserPath } from "../../support/browser.ts";
 import { ConsolePage } from "./console-page.ts";
 import { capture, start } from "./console-site.ts";
 

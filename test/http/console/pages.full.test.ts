@@ -1,11 +1,11 @@
 /** The console with 100,000 keys and with failing nodes, and the Authorize button of `/docs`. */
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { browserPath, launchBrowser } from "../support/browser.ts";
-import { basic, call } from "../support/client.ts";
-import { Cluster, type Member } from "../support/cluster.ts";
+import { browserPath, launchBrowser } from "../../support/browser.ts";
+import { basic, call } from "../../support/client.ts";
+import { Cluster, type Member } from "../../support/cluster.ts";
 import { ConsolePage } from "./console-page.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../support/until.ts";
 
 const KEYS = 100_000;
 const BATCH = 125;
