@@ -8,6 +8,7 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:
 import { isIPv4 } from "node:net";
 import { isSafe } from "../net/listener/http-message.ts";
 import type { Gate } from "../service/gate.ts";
+import type { KvService } from "../service/kv-service.ts";
 import { HttpError } from "./errors.ts";
 import { valuesOf } from "./request-headers.ts";
 
@@ -35,16 +36,19 @@ const DNS_NAME_CHARS_MAX = 255;
 const ORIGIN = /^https?:\/\/([\w.-]+|\[[\da-f:]+\])(:\d+)?$/;
 
 /** Returns the origins of the members' client URLs, except for the member named `omitted`. */
-export function memberOrigins({ service }: Gate, omitted?: string): readonly string[] {
-  return (service?.members.view().members ?? []).flatMap(({ name, clientUrl }) => {
+export function memberOrigins(service: KvService, omitted?: string): readonly string[] {
+  return service.members.view().members.flatMap(({ name, clientUrl }) => {
     const origin = URL.parse(clientUrl ?? "")?.origin ?? "";
     return name !== omitted && ORIGIN.test(origin) ? origin : [];
   });
 }
 
-/** These origins are allowed so that the console can fail over from the member that served it. */
-export function otherMemberOrigins(gate: Gate): readonly string[] {
-  return memberOrigins(gate, gate.service?.raftStatus().id);
+/**
+ * These origins are allowed so that the console can fail over from the member that served it.
+ * Returns null while this node is starting, and so does not know the members.
+ */
+export function otherMemberOrigins({ service }: Gate): readonly string[] | null {
+  return service === null ? null : memberOrigins(service, service.raftStatus().id);
 }
 
 /** Checks the `Host` and `Origin` headers of requests, and sets the CORS headers. */
@@ -54,11 +58,11 @@ export class Access {
   readonly #origins: ReadonlySet<string>;
   readonly #isOpenToAll: boolean;
   readonly #originFlag: string;
-  readonly #memberOrigins: () => readonly string[];
+  readonly #memberOrigins: () => readonly string[] | null;
   /** The last allowed host, cached because most requests use the same one. */
   #lastAllowedHost = "";
 
-  constructor(rules: AccessRules, members: () => readonly string[]) {
+  constructor(rules: AccessRules, members: () => readonly string[] | null) {
     const { hosts, allowPrivateHosts, origins, mayAnyOriginWrite = false } = rules;
     this.#hosts = new Set([...LOCAL_HOSTS, ...hosts]);
     this.#allowPrivateHosts = allowPrivateHosts;
@@ -91,6 +95,11 @@ export class Access {
     if (isSameOrigin(host, headers) || isNavigation(request)) return null;
     const isAllowed = origin !== undefined && this.#isAllowed(origin);
     if (!isAllowed && !(this.#origins.has(ANY) && isSafe(targetMethod(request)))) {
+      // The console leaves its page for a member that is up, but refuses it. With this header, a
+      // page cannot tell a starting node, which may still accept it, from one that is down.
+      if (this.#memberOrigins() === null) {
+        response.setHeader("cross-origin-resource-policy", "same-origin");
+      }
       return originRefused(origin, this.#originFlag);
     }
     response.setHeader("access-control-allow-origin", isAllowed ? origin : ANY);
@@ -101,7 +110,8 @@ export class Access {
   }
 
   #isAllowed(origin: string): boolean {
-    return this.#isOpenToAll || this.#origins.has(origin) || this.#memberOrigins().includes(origin);
+    if (this.#isOpenToAll || this.#origins.has(origin)) return true;
+    return this.#memberOrigins()?.includes(origin) === true;
   }
 
   #isOwnHost(host: string): boolean {

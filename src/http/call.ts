@@ -46,6 +46,7 @@ export function createCall(
     idempotencyKey:
       method === "GET" || method === "HEAD" ? null : idempotencyKeyOf(headers, checksKey),
     mayForward: forward === undefined,
+    isFromConsole: headers["quorate-console"] !== undefined,
     author,
     client,
   };

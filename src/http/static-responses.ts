@@ -48,11 +48,11 @@ export function documentHandler(make: () => Promise<Document>): Serve {
 }
 
 /** Returns a handler for a static file. It responds with 404 if the file does not exist. */
-export function assetHandler(name: string): Serve {
+export function assetHandler(name: string, edit = (body: Uint8Array) => body): Serve {
   return documentHandler(async () => {
     const body = await readAsset(name);
     if (body === null) throw noRoute();
-    return pageDocument(TYPES[name.slice(name.lastIndexOf(".") + 1)] ?? "text/plain", body);
+    return pageDocument(TYPES[name.slice(name.lastIndexOf(".") + 1)] ?? "text/plain", edit(body));
   });
 }
 

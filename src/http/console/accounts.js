@@ -74,11 +74,7 @@ export async function readUnchanged(change, { signal, isRetry }) {
 export async function saveAccount(change, attempt) {
   const { noun, name, body } = change;
   const query = (await readUnchanged(change, attempt)) === null ? "?create_only" : "";
-  await write("PUT", namePath(`${noun}s`, name) + query, { body }).catch((error) => {
-    // Release 0.12.0 lacks the parameter.
-    if (!error.message.includes('unknown parameter "create_only"')) throw error;
-    throw new Error(`This node runs an older release. Create the ${noun} on an upgraded node.`);
-  });
+  await write("PUT", namePath(`${noun}s`, name) + query, { body });
   notify(`Saved ${noun} ${nameLabel(name)}`);
 }
 

@@ -28,6 +28,7 @@ export async function sendDetached(path, options) {
     // The browser's cache would keep a value after its user has signed out.
     cache: "no-store",
     headers: {
+      "quorate-console": "true",
       ...(authorization && { authorization }),
       ...(body !== undefined && { "content-type": "application/json" }),
     },

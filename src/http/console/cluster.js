@@ -68,7 +68,10 @@ async function downloadBackup() {
         output.enqueue(chunk);
       },
     });
-    const blob = await withinSession(new Response(response.body.pipeThrough(counter)).blob());
+    const received = new Response(response.body.pipeThrough(counter)).blob();
+    const blob = await withinSession(received).catch(() => {
+      throw new Error(`it was cut off after ${bytes(state.backupBytes)}. No file was saved.`);
+    });
     const name = `quorate-${response.headers.get("quorate-revision")}.backup`;
     saveFile(name, blob);
     notify(`Downloaded ${name} (${bytes(blob.size)})`);

@@ -24,22 +24,24 @@ export function originOf({ client_url: url }) {
 }
 
 function readAt(origin, timeoutMs) {
-  const options = { origin, signal: AbortSignal.timeout(timeoutMs) };
-  if (!state.needsUser) return request("/v1/overview", options);
-  return request("/ui/sign-in", options).catch((error) => {
-    // Release 0.12.0 lacks the route, but accepts a sign-in.
-    if (error.code !== "ROUTE_NOT_FOUND") throw error;
-    return { required: true, origins: others };
-  });
+  const path = state.needsUser ? "/ui/sign-in" : "/v1/overview";
+  return request(path, { origin, signal: AbortSignal.timeout(timeoutMs) });
 }
 
 /** Returns the node's overview, or the response of `/ui/sign-in` while a sign-in is needed. */
 export async function readNode(timeoutMs) {
   const response = await readAt(state.origin, timeoutMs);
+  if (document.documentElement.hasAttribute("data-provisional")) await reloadPage();
   const before = state.overview?.answered_by;
   isBehindProxy ||= before !== undefined && before !== response.answered_by;
   noteResponse(response);
   return response;
+}
+
+/** Never settles, so that the user cannot begin any work on the page that is being replaced. */
+function reloadPage() {
+  location.reload();
+  return new Promise(() => {});
 }
 
 function noteResponse({ origins, members, answered_by: own }) {
@@ -106,11 +108,16 @@ async function moveToOtherMember(error) {
   location.assign(sameViewAt(movesTo));
 }
 
-/** Resolves to the origin if it responds to an opaque request, but not to a readable one. */
+/**
+ * Resolves to the origin if it responds to opaque requests, but not to a readable one. A starting
+ * node responds to neither: see src/http/access.ts.
+ */
 async function ifRefusing(origin) {
   const get = (mode) => fetch(`${origin}/livez`, { mode, signal: AbortSignal.timeout(TIMEOUT_MS) });
   await get("no-cors");
   const outcome = await get("cors").catch((error) => error);
-  if (outcome instanceof TypeError) return origin;
-  throw new Error("the member accepts this page");
+  if (!(outcome instanceof TypeError)) throw new Error("the member accepts this page");
+  // The member may have stopped between the two requests.
+  await get("no-cors");
+  return origin;
 }

@@ -9,7 +9,7 @@ import { bytes, count } from "./format.js";
 import { useCurrent, useRead } from "./hooks.js";
 import { commit, readKey } from "./key-api.js";
 import { History } from "./key-history.js";
-import { LeaseLink } from "./lease-link.js";
+import { leaseFact } from "./lease-link.js";
 import { lockNameOf } from "./lock-keys.js";
 import { CopyAsCurl, PaneHead } from "./pane-header.js";
 import { EditButton, Facts, saveFile, Status, timeLeft } from "./components.js";
@@ -65,7 +65,7 @@ function factsOf(item, shownRevision) {
       "Expires",
       expiresAt === null ? "Never" : `in ${timeLeft(expiresAt)}`,
     ],
-    lease !== null && ["Lease", html`<${LeaseLink} id=${lease} keys=${[key]} />`],
+    leaseFact({ key, lease }),
   ];
 }
 

@@ -5,8 +5,9 @@
 import { namePath, request } from "./api.js";
 import { decodeName } from "./bytes.js";
 import { count, plural } from "./format.js";
-import { readableScopes, readKeys, SCAN_PAGE, scanScopes } from "./key-api.js";
-import { isTtlLease, lockNameOf, TTL_LEASE_ID_END } from "./lock-keys.js";
+import { readableScopes, readKeys, SCAN_PAGE, scanKeys, scanScopes } from "./key-api.js";
+import { isTtlLease, lockNameOf, lockOfLease, TTL_LEASE_ID_END } from "./lock-keys.js";
+import { LOCKS_PREFIX } from "./lock-renewals.js";
 import { apiPath } from "./routes.js";
 import { state } from "./store.js";
 import { lockReasonOf } from "./undo.js";
@@ -18,7 +19,7 @@ const KEYS_IN_ROW = 2;
 const SCANNED_MAX = 100_000;
 /** With more leases, etcd's locks are found by a scan of the keys, however many there are. */
 const READ_LEASES_MAX = 50;
-/** A renewal can replace the lease of a lock between the list and the read of that lease. */
+/** A write can replace the lease of a key with a TTL between the list and its read. */
 const LIST_ATTEMPTS_MAX = 3;
 
 async function readPage(path, parameters, signal) {
@@ -63,7 +64,7 @@ export function pageOf(all, start) {
   return { items: all.slice(start ?? 0, end), next: end < all.length ? end : null };
 }
 
-/** Reads a page of leases, each with its first keys. */
+/** Reads a page of leases, each with its first keys. Those of Quorate's locks are left out. */
 export async function readLeases({ start, scopes }, signal) {
   const read = scopes.isAll ? readListedLeases : readOwnLeases;
   for (let attempt = 1; ; attempt += 1) {
@@ -72,15 +73,25 @@ export async function readLeases({ start, scopes }, signal) {
   }
 }
 
+const isOfLock = ({ key, lease }) => lease !== null && lockOfLease(lease, [key]) !== null;
+
 async function readListedLeases({ start }, signal) {
-  const page = await readPage("/v1/leases", { cursor: start, limit: PAGE }, signal);
-  const ids = page.items.map(({ id }) => id);
-  const items = await readExisting(ids, { limit: KEYS_IN_ROW }, signal);
-  return { items, next: page.next, listed: ids.length, notes: [] };
+  const lockKeys = await Array.fromAsync(scanKeys({ prefix: LOCKS_PREFIX }, signal));
+  const ofLocks = new Set(lockKeys.filter(isOfLock).map(({ lease }) => lease));
+  const limit = Math.min(SCAN_PAGE, PAGE + 1 + ofLocks.size);
+  const page = await readPage("/v1/leases", { cursor: start, limit }, signal);
+  const ids = page.items.map(({ id }) => id).filter((id) => !ofLocks.has(id));
+  const shown = ids.slice(0, PAGE);
+  const leases = await readExisting(shown, { limit: KEYS_IN_ROW }, signal);
+  // A lock that was renewed since the scan has a new lease.
+  const items = leases.filter((lease) => lockOfLease(lease.id, lease.items) === null);
+  const next = ids.length > PAGE ? String(ids[PAGE]) : page.next;
+  return { items, next, listed: shown.length, scanned: lockKeys.length, notes: [] };
 }
 
 async function readOwnLeases({ start, scopes }, signal) {
-  const scan = await scanReadable(scopes, ({ lease }) => lease !== null, signal);
+  const isWanted = (item) => item.lease !== null && !isOfLock(item);
+  const scan = await scanReadable(scopes, isWanted, signal);
   const byLease = Map.groupBy(scan.items, ({ lease }) => lease);
   const { items: ids, next } = pageOf([...byLease.keys()], start);
   const items = (await readExisting(ids, null, signal)).map((lease) => {
@@ -143,15 +154,21 @@ async function findEtcdLockKeys(scopes, signal) {
   return scanReadable(scopes, isWanted, signal);
 }
 
-/** Reads all locks and elections of etcd's clients. The oldest key below a name is its holder. */
+/**
+ * Reads all locks and elections of etcd's clients. The oldest key below a name is its holder. The
+ * keys of a lock have no value. An election cannot be told from the registrations of a service.
+ */
 export async function readEtcdLocks(scopes, signal) {
   const found = await findEtcdLockKeys(scopes, signal);
   const names = found.items.map(({ key }) => key);
   const keys = (await readKeys(names, null, signal)).filter((item) => item && etcdReasonOf(item));
   const oldestFirst = keys.toSorted((a, b) => a.createRevision - b.createRevision);
   const queues = Map.groupBy(oldestFirst, ({ key }) => key.slice(0, key.lastIndexOf("/")));
-  const items = [...queues].map(([name, [holder, ...waiters]]) => {
-    return { name, holder, waiting: waiters.length, isCertain: etcdReasonOf(holder) === "lock" };
+  const items = [...queues].map(([name, queue]) => {
+    const [holder, ...waiters] = queue;
+    const isCertain = etcdReasonOf(holder) === "lock";
+    const isLock = queue.every(({ value }) => !value);
+    return { name, holder, waiting: waiters.length, isCertain, isLock };
   });
   return { ...found, items: items.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
 }

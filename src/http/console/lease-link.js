@@ -1,7 +1,7 @@
 /** Links to leases and locks. */
 import { html } from "./html.js";
 import { bytesOfText, nameLabel } from "./bytes.js";
-import { lockOfLease } from "./lock-keys.js";
+import { isTtlLease, lockOfLease } from "./lock-keys.js";
 import { routeToHash } from "./routes.js";
 
 /** `lease` is null for the list of all locks and leases. */
@@ -14,9 +14,14 @@ export function LockLink({ name }) {
   return html`<a class="key" href=${href}>Lock ${nameLabel(name)}</a>`;
 }
 
-/** The lease of a lock would have ended by the time it is opened, so this links to the lock. */
-export function LeaseLink({ id, keys }) {
-  const lock = lockOfLease(id, keys);
-  if (lock !== null) return html`<${LockLink} name=${lock} />`;
+export function LeaseLink({ id }) {
   return html`<a class="key" href=${leaseHash(id)}>${id}</a>`;
+}
+
+/** The fact about a key's lease, or false if the key has none, or only a TTL of its own. */
+export function leaseFact({ key, lease }) {
+  if (lease === null) return false;
+  const lock = lockOfLease(lease, [key]);
+  if (lock !== null) return ["Lease", html`<${LockLink} name=${lock} />`];
+  return !isTtlLease(lease) && ["Lease", html`<${LeaseLink} id=${lease} />`];
 }

@@ -3,13 +3,13 @@ import { html, useRef } from "./html.js";
 import { write } from "./api.js";
 import { decodeUtf8 } from "./bytes.js";
 import { openDialog } from "./dialog.js";
-import { count, plural, duration } from "./format.js";
+import { plural, duration } from "./format.js";
 import { usePages, useRead } from "./hooks.js";
 import { Card, EditButton, Facts, KeyLink, Pager, Status, Table, timeLeft } from "./components.js";
 import { readableScopes } from "./key-api.js";
 import { pageOf, readLease, readLeases, readOwnKeysOf } from "./lease-api.js";
 import { leaseHash, LeaseLink, LockLink } from "./lease-link.js";
-import { lockOfLease } from "./lock-keys.js";
+import { isTtlLease, lockOfLease } from "./lock-keys.js";
 import { Lock, LockList } from "./locks.js";
 import { navigate } from "./router.js";
 import { useScanPeriod } from "./scan-period.js";
@@ -30,14 +30,15 @@ function Lists() {
   return html`<${LockList} scopes=${scopes} /><${LeaseList} scopes=${scopes} />`;
 }
 
-const isOfLock = ({ id, items }) => lockOfLease(id, items) !== null;
+/** Each write of a key with a TTL replaces its lease, so that the ID is of no use. */
+const idInRow = ({ id }) => (isTtlLease(id) ? "TTL of a key" : html`<${LeaseLink} id=${id} />`);
 
 const LEASE_COLUMNS = [
-  ["ID", ({ id, items }) => html`<${LeaseLink} id=${id} keys=${items} />`],
+  ["ID", idInRow],
   ["Keys", keysInRow, "wrap"],
   ["TTL", ({ ttl_ms: ms }) => duration(ms), "number"],
   ["Expires in", remaining, "number"],
-  ["", (lease) => !isOfLock(lease) && html`<${RevokeButton} id=${lease.id} />`, "action"],
+  ["", ({ id }) => !isTtlLease(id) && html`<${RevokeButton} id=${id} />`, "action"],
 ];
 
 function keysInRow({ id, items: keys, next }) {
@@ -59,9 +60,9 @@ function LeaseList({ scopes }) {
   const read = (start, signal) => readLeases({ start, scopes }, signal);
   const { data, error, pager } = useScanPeriod((trigger) => usePages(read, scopes, trigger));
   const none = scopes.isAll ? "No leases. A key with a TTL also has one." : "No leases were found.";
-  const keyOf = (lease) => (isOfLock(lease) ? lease.items[0] : lease.id);
+  const keyOf = (lease) => (isTtlLease(lease.id) ? lease.items[0] : lease.id);
   return html`
-    <${Card} title="Leases" note=${scopes.isAll && count(state.overview?.store.leases)}>
+    <${Card} title="Leases">
       <${Status} data=${data} error=${error} />
       ${data?.items.length === 0 && html`<p class="empty">${none}</p>`}
       <${Table} columns=${LEASE_COLUMNS} rows=${data?.items} keyOf=${keyOf} />

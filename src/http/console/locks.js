@@ -2,11 +2,12 @@
 import { html } from "./html.js";
 import { namePath, write } from "./api.js";
 import { keyLabel, nameLabel } from "./bytes.js";
-import { Card, EditButton, Pager, Status, Table } from "./components.js";
+import { Card, EditButton, Facts, Pager, Status, Table } from "./components.js";
 import { openDialog } from "./dialog.js";
 import { count, duration, NONE } from "./format.js";
+import { unlessHidden } from "./hidden-values.js";
 import { periodically, usePages, useRead, useSlice } from "./hooks.js";
-import { commit } from "./key-api.js";
+import { commit, readKey } from "./key-api.js";
 import { readEtcdLocks, readLock, readLocks } from "./lease-api.js";
 import { leaseHash } from "./lease-link.js";
 import { queuePrefixOf } from "./lock-keys.js";
@@ -15,6 +16,7 @@ import { apiPath, keysHash } from "./routes.js";
 import { useScanPeriod } from "./scan-period.js";
 import { notify } from "./store.js";
 import { guardedTxn } from "./transactions.js";
+import { previewOf } from "./values.js";
 
 const PAGE = 10;
 
@@ -46,16 +48,18 @@ function heldSince({ holder }) {
 }
 
 /** `release` resolves to whether the holder still had the lock. */
-function ReleaseButton({ name, owner, release }) {
+function ReleaseButton({ name, owner, body, release }) {
   const ask = () => {
     openDialog({
       title: `Release lock ${name}?`,
       text: `Its holder, ${owner}, may still be working and is not notified.`,
+      body,
       action: "Release",
       isDanger: true,
-      async run() {
-        if (!(await release())) throw new Error("This holder no longer has the lock.");
-        notify(`Released ${name}`);
+      async run(_, { isRetry }) {
+        if (await release()) return notify(`Released ${name}`);
+        if (isRetry) return notify(`The holder no longer has the lock ${name}`);
+        throw new Error("This holder no longer has the lock.");
       },
     });
   };
@@ -71,7 +75,7 @@ function releaseButton({ name, holder }) {
 }
 
 const ETCD_COLUMNS = [
-  ["etcd lock or election", etcdName],
+  ["etcd lock", etcdName],
   [
     "Lease",
     ({ holder }) => html`<a class="key" href=${leaseHash(holder.lease)}>${holder.lease}</a>`,
@@ -86,11 +90,65 @@ function etcdName({ name, isCertain }) {
     ${!isCertain && html`<small>may be an ordinary key</small>`}`;
 }
 
-function etcdReleaseButton({ name, holder: { key, revision, lease }, isCertain }) {
+function etcdReleaseButton({ name, holder, isCertain }) {
   if (!isCertain) return null;
-  const release = async () => (await commit(guardedTxn([{ key, revision, value: null }]))) !== null;
-  return html`<${ReleaseButton} name=${keyLabel(name)} owner="the client with lease ${lease}"
-    release=${release} />`;
+  return html`<${ReleaseButton} name=${keyLabel(name)} owner="the client with lease ${holder.lease}"
+    body=${html`<${DeletedKey} item=${holder} />`} release=${() => deleteUnchanged(holder)} />`;
+}
+
+async function deleteUnchanged({ key, revision }) {
+  return (await commit(guardedTxn([{ key, revision, value: null }]))) !== null;
+}
+
+const valueOf = (item) => (item.value === "" ? NONE : unlessHidden(previewOf(item)));
+
+function DeletedKey({ item }) {
+  const facts = [
+    ["Deletes the key", html`<span class="key">${keyLabel(item.key)}</span>`],
+    ["Value", valueOf(item)],
+  ];
+  return html`<${Facts} kind="facts small" facts=${facts} />`;
+}
+
+const REGISTRATION_COLUMNS = [
+  ["Name", etcdName],
+  ["Value of the oldest key", ({ holder }) => valueOf(holder), "wrap"],
+  ["Keys", ({ waiting }) => count(waiting + 1), "number"],
+  ["", deleteOldestButton, "action"],
+];
+
+function deleteOldestButton({ name, holder, isCertain }) {
+  if (!isCertain) return null;
+  const label = keyLabel(holder.key);
+  const ask = () => {
+    openDialog({
+      title: `Delete the oldest key of ${keyLabel(name)}?`,
+      text:
+        "In an election, this deposes the leader. If the key registers a service, " +
+        "its clients no longer find this instance. The owner of the key is not notified.",
+      body: html`<${DeletedKey} item=${holder} />`,
+      action: "Delete",
+      isDanger: true,
+      async run() {
+        if (await deleteUnchanged(holder)) notify(`Deleted ${label}`);
+        else if ((await readKey(holder.key, null)) === null) notify(`${label} is already deleted`);
+        else throw new Error("This key has changed, so it was not deleted.");
+      },
+    });
+  };
+  return html`<${EditButton} class="danger" onClick=${ask}>Delete oldest key…<//>`;
+}
+
+/** Keys with a value that are named after their lease. */
+function Registrations({ items }) {
+  const { shown, pager } = useSlice(items, PAGE);
+  if (items.length === 0) return null;
+  return html`
+    <${Card} title="Elections and service registrations">
+      <${Table} columns=${REGISTRATION_COLUMNS} rows=${shown} keyOf=${({ name }) => name} />
+      <${Pager} label="elections and registrations" ...${pager} />
+    <//>
+  `;
 }
 
 /** `scopes` is the result of `readableScopes`. */
@@ -99,9 +157,12 @@ export function LockList({ scopes }) {
   const own = useScanPeriod((trigger) => usePages(read, scopes, trigger));
   const readEtcd = (signal) => readEtcdLocks(scopes, signal);
   const etcd = useScanPeriod((trigger) => useRead(readEtcd, scopes, trigger));
-  const { shown, pager } = useSlice(etcd.data?.items ?? [], PAGE);
+  const found = etcd.data?.items ?? [];
+  const etcdLocks = found.filter(({ isLock }) => isLock);
+  const { shown, pager } = useSlice(etcdLocks, PAGE);
   const error = own.error ?? etcd.error;
-  const isEmpty = error === null && [own, etcd].every(({ data }) => data?.items.length === 0);
+  const isRead = error === null && etcd.data !== undefined;
+  const isEmpty = isRead && own.data?.items.length === 0 && etcdLocks.length === 0;
   const notes = etcd.data?.notes ?? [];
   const none = scopes.isAll && notes.length === 0 ? "No locks are held." : "No locks were found.";
   return html`
@@ -115,6 +176,7 @@ export function LockList({ scopes }) {
       ${!scopes.isAll && html`<p class="hint">You see only the locks whose keys you can read.</p>`}
       ${notes.map((note) => html`<p class="hint">${note}</p>`)}
     <//>
+    <${Registrations} items=${found.filter(({ isLock }) => !isLock)} />
   `;
 }
 

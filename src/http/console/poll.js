@@ -48,10 +48,10 @@ async function pollOnce() {
 }
 
 /** Two polls must agree. Behind a proxy, two nodes could otherwise cause a loop without a pause. */
-function applySignIn({ required }) {
+function applySignIn({ required, ready }) {
   if (!required && wasOpen) return beginAnonymousSession();
   wasOpen = !required;
-  change({ problem: null, availableAt: Date.now() });
+  change({ problem: null, ...(ready && { availableAt: Date.now() }) });
 }
 
 export function startPolling() {
@@ -66,8 +66,6 @@ export function startPolling() {
 }
 
 function applyOverview(overview) {
-  // Release 0.12.0 lacks the field, and a proxy can alternate between releases.
-  overview.auth_revision ??= state.overview?.auth_revision;
   const leader = leaderOf(overview);
   const isFirst = state.overview === null;
   const isRecent = (overview.cluster.leader_for_ms ?? Infinity) < NEW_LEADER_MS;

@@ -37,10 +37,13 @@ async function* existingMatches({ text, revision, onScanned }, scopes, signal) {
   }
 }
 
-/** Removes the differences that a user cannot see or type: case, spaces and the normal form. */
+/** The combining accents of Latin, Greek and Cyrillic. Other scripts use their marks as letters. */
+const ACCENTS = /[\u0300-\u036f]/g;
+
+/** Removes the differences that a user cannot see or type: case, spaces, accents and normal form. */
 function folded(text) {
   const visible = text.replace(/\p{Cf}/gu, "").replace(/\s+/g, " ");
-  return visible.normalize("NFD").toLowerCase().replaceAll("ς", "σ");
+  return visible.normalize("NFD").toLowerCase().replace(ACCENTS, "").replaceAll("ς", "σ");
 }
 
 /** The text can be the name as it is stored, or as the console shows it, with `\xNN`. */
@@ -196,8 +199,14 @@ function summaryOf({ found, scanned, isBusy, isDone }) {
 }
 
 function marked(label, text) {
-  const at = label.toLowerCase().indexOf(text.toLowerCase());
-  if (at === -1) return label;
-  const end = at + text.length;
-  return html`${label.slice(0, at)}<mark>${label.slice(at, end)}</mark>${label.slice(end)}`;
+  const characters = [...label];
+  const parts = characters.map(folded);
+  const wanted = folded(text);
+  const at = parts.join("").indexOf(wanted);
+  if (at === -1 || wanted === "") return label;
+  // For each position in the folded label, the character that it comes from.
+  const sources = parts.flatMap((part, index) => Array(part.length).fill(index));
+  const [start, end] = [sources[at], sources[at + wanted.length] ?? characters.length];
+  const slice = (from, to) => characters.slice(from, to).join("");
+  return html`${slice(0, start)}<mark>${slice(start, end)}</mark>${slice(end)}`;
 }

@@ -1,6 +1,7 @@
 /** Signing in and out. */
 import { html, useState } from "./html.js";
 import { basic, namePath, request, sendDetached } from "./api.js";
+import { toSentence } from "./format.js";
 import { useAction } from "./hooks.js";
 import { Problem } from "./problem.js";
 import { beginSession, expectingRefusals, leaveSession, sessionCredentials } from "./session.js";
@@ -19,6 +20,14 @@ export async function signIn(name, password) {
     body: { purpose: "console session", ttl: SESSION_SECONDS },
   });
   beginSession(user, { id, token });
+}
+
+/** A node does not reveal whether a user has a password, so each refusal gets the hint. */
+function signInByForm(name, password) {
+  return signIn(name, password).catch((error) => {
+    if (error.status !== 401) throw error;
+    throw new Error(`${toSentence(error.message)} A user without a password needs a token.`);
+  });
 }
 
 async function signInWithToken(token) {
@@ -61,7 +70,7 @@ export function SignIn() {
     event.preventDefault();
     const { name, password, token } = Object.fromEntries(new FormData(event.target));
     const usesToken = token.trim() !== "" && event.target.querySelector("details").open;
-    void run(() => (usesToken ? signInWithToken(token.trim()) : signIn(name, password)));
+    void run(() => (usesToken ? signInWithToken(token.trim()) : signInByForm(name, password)));
   };
   return html`
     <form class="card sign-in" onSubmit=${submit} onInput=${() => setEdits(edits + 1)}>

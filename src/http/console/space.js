@@ -14,8 +14,9 @@ import { state } from "./store.js";
 /** Measuring the history visits every old version, so it is repeated rarely. */
 export const SPACE_PERIOD_MS = 10_000;
 const PAGE = 8;
-/** A top-level prefix without a quota is split up if it has this share of all bytes. */
+/** A top-level prefix that has this share of all bytes also shows its largest folders. */
 const DOMINANT_SHARE = 0.9;
+const NESTED_MAX = 5;
 /** The bars shrink by at most this factor to make room for a quota. */
 const SCALE_STRETCH_MAX = 2;
 
@@ -30,32 +31,23 @@ async function readChildren(prefix, signal) {
   return { ...usage, children };
 }
 
-async function readUsage(prefix, quotas, signal) {
+/** The children keep the order of the API, which `quorate du` shows too. */
+async function readUsage(prefix, signal) {
   const usage = await readChildren(prefix, signal);
-  const isDominant = (child) => {
-    const canSplit = !child.isKey && quotaOf(child, quotas) === null;
-    return canSplit && totalOf(child) >= DOMINANT_SHARE * totalOf(usage);
-  };
-  const dominant = prefix === "" ? usage.children.find(isDominant) : undefined;
-  const inner = dominant && (await readChildren(dominant.prefix, signal));
-  // A prefix that holds mostly single keys says more than a list of them.
-  const folders = inner?.children.filter(({ isKey }) => !isKey) ?? [];
-  if (inner && folders.reduce((sum, one) => sum + totalOf(one), 0) > totalOf(inner) / 2) {
-    usage.children = [...usage.children.filter((child) => child !== dominant), ...inner.children];
-    usage.omitted += inner.omitted;
+  const [largest] = usage.children;
+  const isDominant =
+    largest?.isKey === false && totalOf(largest) >= DOMINANT_SHARE * totalOf(usage);
+  if (prefix === "" && isDominant) {
+    const { children } = await readChildren(largest.prefix, signal);
+    largest.nested = children.slice(0, NESTED_MAX).filter(({ isKey }) => !isKey);
   }
-  usage.children.sort((a, b) => totalOf(b) - totalOf(a));
   return usage;
 }
 
 export function Space({ quotas }) {
   const prefix = state.route.prefix ?? "";
-  const read = (signal) => readUsage(prefix, quotas, signal);
-  const { data, error } = useRead(
-    read,
-    prefix,
-    `${periodically(SPACE_PERIOD_MS)} ${quotas.length}`,
-  );
+  const read = (signal) => readUsage(prefix, signal);
+  const { data, error } = useRead(read, prefix, periodically(SPACE_PERIOD_MS));
   const heading = useRef(null);
   const shownPrefix = useRef(prefix);
   // The link that had the focus is gone after a move to another prefix.
@@ -97,8 +89,12 @@ function limitText({ limit, unit }) {
 }
 
 function Children({ usage, quotas }) {
-  const children = usage.children.map((child) => ({ ...child, quota: quotaOf(child, quotas) }));
-  const { shown, pager } = useSlice(children, PAGE);
+  const rowsOf = (child) => {
+    const nested = (child.nested ?? []).map((each) => ({ ...each, isNested: true }));
+    return [child, ...nested].map((each) => ({ ...each, quota: quotaOf(each, quotas) }));
+  };
+  const children = usage.children.flatMap(rowsOf);
+  const { shown, pager } = useSlice(usage.children, PAGE);
   if (children.length === 0) return html`<p class="empty">There are no keys here.</p>`;
   const largest = Math.max(1, ...children.flatMap((one) => [one.bytes, one.history_bytes]));
   const limits = children.map(({ quota }) => quota?.maxBytes ?? Infinity);
@@ -120,7 +116,7 @@ function Children({ usage, quotas }) {
       <${Legend} kinds=${kinds} />
     </div>
     <ol class="bars ${hasQuota ? "with-quotas" : ""}">
-      ${shown.map((child) => {
+      ${shown.flatMap(rowsOf).map((child) => {
         return html`<${Child} key=${child.isKey + child.prefix} child=${child} scale=${scale}
           from=${usage.prefix} />`;
       })}
@@ -134,12 +130,12 @@ function Children({ usage, quotas }) {
 }
 
 function Child({ child, scale, from }) {
-  const { prefix, isKey, quota } = child;
+  const { prefix, isKey, isNested, quota } = child;
   const width = (size) => ({ width: `${Math.min(100, (100 * size) / scale)}%` });
   const bar = (kind, size) => size > 0 && html`<span class=${kind} style=${width(size)}></span>`;
   const hasLimit = quota !== null && Number.isFinite(quota.maxBytes);
   return html`
-    <li>
+    <li class=${isNested ? "nested" : ""}>
       <a class="bar-row ${toneOf(quota?.share ?? 0)}"
         href=${isKey ? keysHash({ key: prefix }) : usageHash(prefix)}>
         <span class="label">

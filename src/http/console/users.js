@@ -15,6 +15,7 @@ import { periodically, useRead } from "./hooks.js";
 import { ListCard } from "./list-card.js";
 import { EditButton, Status } from "./components.js";
 import { Roles } from "./roles.js";
+import { state } from "./store.js";
 import { Tokens } from "./tokens.js";
 
 export function Users() {
@@ -55,9 +56,7 @@ function UserList({ accounts }) {
 
 /** Opens the user dialog. `user` is null to create one. */
 function editUser(user, seen) {
-  const hint = user
-    ? `Leave it empty to keep the current one. A new password ${tokensLostBy(seen, user.name)}`
-    : "Not needed to sign in with a token or a certificate.";
+  const hint = passwordHint(user, seen);
   const choices = [...new Set([ROOT, ...seen.roles.map(({ name }) => name)])];
   openDialog({
     title: user ? `Edit user ${nameLabel(user.name)}` : "New user",
@@ -67,7 +66,9 @@ function editUser(user, seen) {
       { name: "roles", Input: RoleChoice, choices, value: user?.roles ?? [] },
     ],
     action: user ? "Save" : "Create",
-    warn: ({ name }) => (user ? [] : [...nameWarnings(name), ...colonWarnings(name)]),
+    warn({ name, roles }) {
+      return user ? ownRoleWarnings(user, roles) : [...nameWarnings(name), ...colonWarnings(name)];
+    },
     run({ name = user.name, password, roles }, attempt) {
       const body = { roles, ...(password !== "" && { password }) };
       // A new user may be another client's, because its password cannot be compared.
@@ -79,6 +80,19 @@ function editUser(user, seen) {
       return saveAccount({ noun: "user", name, seen, body, ...about }, attempt);
     },
   });
+}
+
+function passwordHint(user, seen) {
+  if (user === null) return "Not needed to sign in with a token or a certificate.";
+  const empty = user.password
+    ? "Leave it empty to keep the current one."
+    : "This user has no password, and needs none with a token or a certificate.";
+  return `${empty} A new password ${tokensLostBy(seen, user.name)}`;
+}
+
+function ownRoleWarnings(user, roles) {
+  if (user.name !== state.user || !user.roles.includes(ROOT) || roles.includes(ROOT)) return [];
+  return ["You will lose the root role. Only another administrator can give it back."];
 }
 
 /** HTTP's Basic scheme ends the name at its first colon. */

@@ -44,7 +44,7 @@ const member = z.strictObject({
 const overview = component("Overview", "The cluster, as seen by this node. Null means unknown.", {
   answered_by: z.string(),
   time: z.iso.datetime(),
-  auth_revision: count.nullable().describe("increases when users, roles or authentication change"),
+  auth_revision: count.describe("increases when users, roles or authentication change"),
   health: z.strictObject({
     state: z.enum(["healthy", "degraded", "no_majority"]),
     text: z.string().describe("a human-readable summary"),
@@ -89,11 +89,14 @@ export function overviewRoute(gate: Gate, about: NodeInfo): NodeRoute {
     successes: { 200: json(overview) },
     errors: [...COMMON_ERRORS, ...AUTH_ERRORS, "NOT_READY", "MEMBER_REMOVED"],
     handle: async () => {
+      // Without the service, the request was not authenticated.
+      const { service } = gate;
+      if (service === null) throw gate.notStarted();
       const found = await about.overview();
       // The members refuse a removed node, to which they would all seem to be down.
       if (gate.removed !== null) throw new ServiceError("MEMBER_REMOVED", gate.removed);
       if (found === null) throw gate.notStarted();
-      const authRevision = gate.service?.users.status.revision ?? null;
+      const authRevision = service.users.status.revision;
       return jsonResponse(serializeOverview(found, about.cluster(), authRevision));
     },
   });
@@ -102,7 +105,7 @@ export function overviewRoute(gate: Gate, about: NodeInfo): NodeRoute {
 function serializeOverview(
   found: Overview,
   clusterId: string | null,
-  authRevision: number | null,
+  authRevision: number,
 ): z.input<typeof overview> {
   const { health, store } = found;
   const reports = found.members.flatMap(({ report }) => report ?? []);

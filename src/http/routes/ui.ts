@@ -10,11 +10,19 @@ import { type NodeRoute, nodeRoute } from "../route.ts";
 
 const FILES = "/ui/";
 const index = assetHandler("index.html");
+/**
+ * The page of a node that does not know the members yet. Its policy allows no failover, so the
+ * console loads the page again when the node has started.
+ */
+const provisionalIndex = assetHandler("index.html", (page) =>
+  Buffer.from(Buffer.from(page).toString().replace("<html", "<html data-provisional")),
+);
 /** Cached handlers by file name. Missing files are not cached, which bounds the map. */
 const served = new Map<string, ReturnType<typeof assetHandler>>();
 
 const signIn = component("SignIn", "What the console needs to know before a user has signed in.", {
   required: z.boolean().describe("whether authentication is enabled"),
+  ready: z.boolean().describe("whether this node is ready, as in /readyz"),
   origins: z.array(z.string()).describe("the origins of the other members' client URLs"),
 });
 
@@ -25,8 +33,12 @@ export function uiRoutes(gate: Gate): readonly NodeRoute[] {
       isPublic: true,
       successes: { 200: text("text/html", FILE_HEADERS, "a page") },
       errors: [...COMMON_ERRORS, "NOT_READY"],
-      // Behind a proxy, another member can name this node as a target for a failover.
-      handle: async (request) => withConnectSources(await index(request), memberOrigins(gate)),
+      async handle(request) {
+        const { service } = gate;
+        if (service === null) return provisionalIndex(request);
+        // Behind a proxy, another member can name this node as a target for a failover.
+        return withConnectSources(await index(request), memberOrigins(service));
+      },
     }),
     // A 401 and the policy of the page reveal the same, but each 401 is a line in the audit log.
     nodeRoute("/ui/sign-in", "Check whether the console needs a sign-in", {
@@ -35,7 +47,8 @@ export function uiRoutes(gate: Gate): readonly NodeRoute[] {
       errors: [...COMMON_ERRORS, ...NOT_SERVING_ERRORS],
       handle() {
         const required = gate.open().users.status.isEnabled;
-        return jsonResponse({ required, origins: otherMemberOrigins(gate) });
+        const ready = gate.health.isReady;
+        return jsonResponse({ required, ready, origins: otherMemberOrigins(gate) ?? [] });
       },
     }),
     nodeRoute("/ui/{file}", "Get a file of the console", {

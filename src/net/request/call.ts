@@ -15,6 +15,8 @@ export interface Call {
   readonly idempotencyKey: string | null;
   /** Whether this node may forward the request to the leader. If not, it throws NotLeaderError. */
   readonly mayForward: boolean;
+  /** The console sends the request. Its polling does not count as traffic of the keys. */
+  readonly isFromConsole?: boolean | undefined;
   /** Accounts for memory, and closes when the client disconnects. Omitted for an internal call. */
   readonly scope?: RequestScope | undefined;
 }
@@ -53,13 +55,14 @@ export function toReadCall(
     minRevision,
   }: Pick<ReadCall, "consistency" | "maxStaleMs" | "minRevision">,
 ): ReadCall {
-  const { deadline, client, author, idempotencyKey, mayForward, scope } = call;
+  const { deadline, client, author, idempotencyKey, mayForward, isFromConsole, scope } = call;
   return {
     deadline,
     client,
     author,
     idempotencyKey,
     mayForward,
+    isFromConsole,
     scope,
     consistency,
     maxStaleMs,

@@ -9,7 +9,7 @@ import { TRAFFIC_ROWS_MAX, type TrafficRow } from "../../net/peer/wire/call-sche
 
 export type TrafficGroup = "prefix" | "client";
 type Counts = { -readonly [Name in Exclude<keyof TrafficRow, "name">]: number };
-type Actor = Pick<Call, "author" | "client">;
+type Actor = Pick<Call, "author" | "client" | "isFromConsole">;
 
 /** The name of the row that aggregates untracked prefixes or clients. */
 const OTHERS = "";
@@ -86,9 +86,13 @@ export class Traffic {
     this.#clock = clock;
   }
 
-  /** Counts a read. `key` is null for a request that names no key. */
+  /**
+   * Counts a read. `key` is null for a request that names no key. The console polls the keys that
+   * it shows, so its reads count only for their client.
+   */
   onRead(actor: Actor, key: string | null, readBytes: number): void {
-    this.#count(actor, key, { reads: 1, writes: 0, readBytes, writtenBytes: 0 });
+    const counted = actor.isFromConsole === true ? null : key;
+    this.#count(actor, counted, { reads: 1, writes: 0, readBytes, writtenBytes: 0 });
   }
 
   onWrite(actor: Actor, command: PlainCommand): void {

@@ -58,9 +58,9 @@ export function sharedSite() {
   afterAll(() => cluster[Symbol.asyncDispose]());
   const node = (): Member => cluster.member("n1");
   const api = async (method, path, body?) => (await call(node().url + path, { method, body })).body;
-  const open = async (hash: string) => {
+  const open = async (hash: string, { isLocked = false } = {}) => {
     const ui = await openTab(`${node().url}/ui${hash}`);
-    await ui.page.getByRole("switch").click();
+    if (!isLocked) await ui.page.getByRole("switch").click();
     return ui;
   };
   return { node, api, open };

@@ -63,7 +63,9 @@ describe.skipIf(browserPath === null)("the console", () => {
     await ui.shows("1,000,000");
     await ui.go("#/leases");
     await ui.shows("/jobs/hourly", `${LOCKS} tr`);
-    expect(ui.requests.filter((url) => /\/v1\/kv.*limit=1000/.test(url))).toEqual([]);
+    const scans = ui.requests.filter((url) => /\/v1\/kv.*limit=1000/.test(url));
+    const prefixes = scans.map((url) => atob(new URL(url).searchParams.get("prefix")));
+    expect(new Set(prefixes)).toEqual(new Set(["locks/"]));
   });
 
   test("returns to the previous page when a page has become empty", async () => {
@@ -88,8 +90,9 @@ describe.skipIf(browserPath === null)("the console", () => {
     const client = new QuorateClient({ endpoints: [node().url], timeoutMs: 60_000 });
     onTestFinished(() => client.close());
     await using _held = await client.lock("deploy", { owner: "web-1", ttlMs: 9_000 });
-    const ui = await open("#/leases");
-    await ui.page.locator("[aria-label=Leases]").getByRole("link", { name: "Lock deploy" }).click();
+    const [{ key }] = (await api("GET", "/v1/kv?prefix=locks/deploy/")).items;
+    const ui = await open(`#/keys?key=${encodeURIComponent(key)}`);
+    await ui.page.getByRole("link", { name: "Lock deploy" }).click();
     await ui.shows("web-1", "[aria-label='Lock deploy']");
   });
 

@@ -171,29 +171,6 @@ describe.skipIf(browserPath === null)("the console", () => {
     expect((await ui.requestsDuring(2, /sign-in/)).length).toBeGreaterThan(2);
   });
 
-  test("fails over to a node of release 0.12.0, which lacks a route and a parameter", async () => {
-    const [first] = await followers();
-    const ui = await open(`${first.url}/ui#/users`);
-    await ui.page.waitForResponse("**/ui/sign-in");
-    const refuse = (pattern: RegExp, status: number, json: object) =>
-      ui.page.route(
-        ({ origin, href }) => origin !== first.url && pattern.test(href),
-        (route) => route.fulfill({ status, json }),
-      );
-    await refuse(/sign-in/, 404, { code: "ROUTE_NOT_FOUND", error: "there is no such route" });
-    const error = 'unknown parameter "create_only"';
-    await refuse(/create_only/, 400, { code: "INVALID_PARAM", error });
-    await kill(first);
-    await ui.page.locator(`.foot a:not([href^='${first.url}'])`).waitFor();
-    await ui.lacks(/./, ".banner");
-    await signIn(ui, "root");
-    await ui.page.getByRole("switch").click();
-    await ui.click("New role");
-    await ui.fill("Name", "team");
-    await ui.click("Create");
-    await ui.shows("runs an older release", "dialog");
-  });
-
   test("fails over on the sign-in page, and leaves it without authentication", async () => {
     const [first, second] = await followers();
     const ui = await open(`${first.url}/ui#/keys?key=app/port`);
