@@ -173,7 +173,7 @@ model: $(stamp) ## Model-check small clusters: make model SECONDS=300
 # The sample depends on the commit, so each commit tries other mutants.
 mutants: $(stamp) ## Run mutation tests: make mutants ONLY=E1 JOBS=2, or make mutants SAMPLE=30
 	@node_modules/.bin/node test/verify/mutants/main.ts --only "$(ONLY)" --jobs $(or $(JOBS),1) \
-		$(if $(LAYER),--layer $(LAYER)) $(if $(RECORD),--record) $(if $(SECONDS),--seconds $(SECONDS)) \
+		$(if $(LAYER),--layer $(LAYER)) $(if $(SECONDS),--seconds $(SECONDS)) \
 		$(if $(SAMPLE),--sample $(SAMPLE) --seed "$(shell git rev-parse --short HEAD 2>/dev/null)")
 
 chaos: $(stamp) ## Inject faults into a cluster of real processes: make chaos SECONDS=600 NODES=5

@@ -163,8 +163,6 @@ test("tests wait with `eventually`, whose timeout suits a busy machine", () => {
 });
 
 test("documents and comments name only files that exist", () => {
-  // `make mutants` generates this report, and Git ignores it.
-  const report = "test/verify/mutants/MUTANTS.md";
   const pages = ["docs", "test"].flatMap((folder) => filesIn(folder, /\.md$/));
   const documents = ["README.md", "CONTRIBUTING.md", ...pages].map((path) => ({
     path,
@@ -176,7 +174,7 @@ test("documents and comments name only files that exist", () => {
   }));
   const missing = [...documents, ...comments].flatMap(({ path, text }) => {
     const named = text.match(/(?<![\w./-])(src|test|bench|dev|docs)\/[\w./-]*\w(?![\w/-]*[*<])/g);
-    const absent = named?.filter((name) => name !== report && !existsSync(join(root, name)));
+    const absent = named?.filter((name) => !existsSync(join(root, name)));
     return (absent ?? []).map((name) => `${path}: ${name}`);
   });
   expect(missing).toEqual([]);

@@ -7,7 +7,7 @@ import { filesOf, type Mutation } from "./mutation.ts";
 import { transitiveImports } from "../../support/import-graph.ts";
 
 /** Ordered from cheapest to most expensive. */
-export const LAYERS = ["script", "unit", "storage", "simulator", "integration"] as const;
+export const LAYERS = ["unit", "script", "storage", "integration", "simulator"] as const;
 export type Layer = (typeof LAYERS)[number];
 
 /** The result of running one layer against a mutant. */
@@ -27,13 +27,13 @@ export interface LayerRun {
   readonly cwd: string;
   /** Test files or folders. The simulator ignores them. */
   readonly files: readonly string[];
-  /** Runs only the tests with these full names. The simulator runs the seed in the first one. */
+  /** Runs only the tests with these full names. The simulator ignores them. */
   readonly titles?: readonly string[];
   /** How long the simulator searches for a failing seed. */
   readonly simulatorSeconds: number;
 }
 
-/** Recorded instead of a test name if vitest had to be killed. */
+/** Reported instead of a test name if vitest had to be killed. */
 export const NEVER_ENDS = "a test never ends";
 
 const ROOT = join(import.meta.dirname, "../../..");
@@ -69,10 +69,8 @@ export function runLayer(layer: Layer, options: LayerRun): Promise<Verdict> {
   return layer === "simulator" ? runSimulator(options) : runVitest(options);
 }
 
-async function runSimulator({ cwd, titles, simulatorSeconds }: LayerRun): Promise<Verdict> {
-  const recorded = /^seed (\d+):/.exec(titles?.[0] ?? "")?.[1];
-  const search = recorded === undefined ? `--seconds=${simulatorSeconds}` : `--seed=${recorded}`;
-  const args = [SIMULATOR, search];
+async function runSimulator({ cwd, simulatorSeconds }: LayerRun): Promise<Verdict> {
+  const args = [SIMULATOR, `--seconds=${simulatorSeconds}`];
   const timeoutMs = simulatorSeconds * 1_000 + TIMEOUT_MS;
   const result = await run(nodeIn(cwd), args, { cwd, timeoutMs });
   const { code, output, seconds } = result;
@@ -114,7 +112,7 @@ async function runVitest({ cwd, files, titles }: LayerRun): Promise<Verdict> {
   const { code, seconds } = result;
   if (code === 0) return { kind: "survived", seconds };
   if (code === null) {
-    return { kind: "killed", by: titles?.[0] ?? NEVER_ENDS, file: files.join(), seconds };
+    return { kind: "killed", by: NEVER_ENDS, file: files.join(), seconds };
   }
   if (!existsSync(join(cwd, name))) return broken(result, result.output);
   const { testResults } = report.parse(JSON.parse(readFileSync(join(cwd, name), "utf8")));

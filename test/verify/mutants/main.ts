@@ -1,11 +1,7 @@
 /**
  * `make mutants`: plants one bug at a time, and checks that the tests find it.
  *
- * The record file names the test that found each bug, and that test runs first. If it was renamed
- * or no longer fails, the test layers run from cheapest to most expensive until one finds the bug.
- * A bug that the simulator found must be found by the simulator again. `--record` runs every layer
- * that covers the code. Each run updates the record and writes test/verify/mutants/MUTANTS.md.
- * A run with `--sample` leaves the record alone, so that a release check changes no tracked file.
+ * The layers of tests run from cheapest to most expensive, until any test finds the bug.
  * Exits with 1 if a bug is not found.
  */
 import { join } from "node:path";
@@ -15,10 +11,8 @@ import { catalogue } from "./catalogue.ts";
 import { killAll } from "./command.ts";
 import { filesFor, LAYERS, type Layer, NEVER_ENDS, runLayer, type Verdict } from "./layers.ts";
 import type { Mutation } from "./mutation.ts";
-import { asFinding, killersOf, type MutantRecord, readRecord, writeRecord } from "./record.ts";
 import { sampleOf } from "./sample.ts";
 import { Scratch } from "./scratch.ts";
-import { writeTable } from "./table.ts";
 
 const { values } = parseArgs({
   options: {
@@ -29,7 +23,6 @@ const { values } = parseArgs({
     /** Only this many of the mutants, drawn with `--seed`. */
     sample: { type: "string" },
     seed: { type: "string", default: "" },
-    record: { type: "boolean", default: false },
     jobs: { type: "string", default: "1" },
     /** How long the simulator searches for a failing seed. */
     seconds: { type: "string", default: "60" },
@@ -43,7 +36,6 @@ const simulatorSeconds = z.coerce.number().positive().max(3_600).parse(values.se
 const jobs = z.coerce.number().int().min(1).max(16).parse(values.jobs);
 const layers = values.layer === undefined ? LAYERS : [z.enum(LAYERS).parse(values.layer)];
 const prefixes = values.only.split(",");
-const known: MutantRecord = readRecord(root);
 const sampleSize = z.coerce.number().int().positive().optional().parse(values.sample);
 const matching = catalogue
   .filter(({ id }) => prefixes.some((prefix) => id.startsWith(prefix)))
@@ -64,29 +56,14 @@ interface Result {
 async function examine(mutation: Mutation, cwd: string): Promise<Result> {
   const { id } = mutation;
   const verdicts: { layer: Layer; verdict: Verdict }[] = [];
-  const killers = values.record ? [] : killersOf(id, known).filter((l) => layers.includes(l));
-  const isRequired = (layer: Layer) => layer === "simulator" && killers.includes(layer);
-  let isFound = false;
-  for (const layer of new Set([...killers, ...layers])) {
-    if (isFound && !values.record && !isRequired(layer)) continue;
-    const verdict = await runLayerOn(layer, mutation, cwd);
-    if (verdict === null) continue;
+  for (const layer of layers) {
+    const files = filesFor(layer, mutation);
+    if (files === null) continue;
+    const verdict = await runLayer(layer, { cwd, files, simulatorSeconds });
     verdicts.push({ layer, verdict });
-    isFound ||= verdict.kind === "killed";
+    if (verdict.kind === "killed") return { id, isFound: true, verdicts };
   }
-  const isLost = verdicts.some((each) => isRequired(each.layer) && each.verdict.kind !== "killed");
-  return { id, isFound: isFound && !isLost, verdicts };
-}
-
-/** Runs one layer, starting with its recorded test. Null if it does not cover the mutated code. */
-async function runLayerOn(layer: Layer, mutation: Mutation, cwd: string): Promise<Verdict | null> {
-  const { by, file = "" } = known[mutation.id]?.[layer] ?? {};
-  if (typeof by === "string" && by !== NEVER_ENDS) {
-    const verdict = await runLayer(layer, { cwd, files: [file], titles: [by], simulatorSeconds });
-    if (verdict.kind === "killed") return verdict;
-  }
-  const files = filesFor(layer, mutation);
-  return files === null ? null : runLayer(layer, { cwd, files, simulatorSeconds });
+  return { id, isFound: false, verdicts };
 }
 
 /** Checks that the tests that killed mutants pass on the unmodified source. */
@@ -113,19 +90,8 @@ async function work(scratch: Scratch, queue: Mutation[]): Promise<void> {
     const mutation = next;
     const result = await scratch.with(mutation, () => examine(mutation, scratch.path));
     results.push(result);
-    if (result.isFound) keep(result);
     log(`${results.length}/${chosen.length} ${line(result)}`);
   }
-}
-
-/** Records the verdicts, except for runs that failed without testing anything. */
-function keep({ id, verdicts }: Result): void {
-  const found = { ...known[id] };
-  for (const { layer, verdict } of verdicts) {
-    if (verdict.kind === "broken") delete found[layer];
-    else found[layer] = asFinding(verdict);
-  }
-  known[id] = found;
 }
 
 function isFoundByMakeTest({ isFound, verdicts }: Result): boolean {
@@ -166,8 +132,6 @@ const seconds = Math.round((performance.now() - startedAt) / 1_000);
 const survivors = chosen
   .map(({ id }) => id)
   .filter((id) => !results.some((result) => result.id === id && result.isFound));
-if (sampleSize === undefined) writeRecord(root, catalogue, known);
-writeTable(root, chosen, { known, survivors });
 if (!process.stdout.isTTY) {
   process.stdout.write(`${JSON.stringify({ seconds, survivors, results }, null, 2)}\n`);
 }

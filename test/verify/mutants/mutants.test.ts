@@ -9,7 +9,6 @@ import { sized } from "../../support/sized.ts";
 import { catalogue } from "./catalogue.ts";
 import { run } from "./command.ts";
 import { filesOf, mutate, hazardOf } from "./mutation.ts";
-import { readRecord } from "./record.ts";
 import { sampleOf } from "./sample.ts";
 
 const root = join(import.meta.dirname, "../../..");
@@ -57,12 +56,6 @@ test("mutants apply, parse, and use only names that exist", () => {
 test("the tests that mutants name exist", () => {
   const named = catalogue.flatMap(({ tests = [] }) => tests);
   expect(named.filter((path) => !existsSync(join(root, path)))).toEqual([]);
-});
-
-test("the test files in the record exist", () => {
-  const findings = Object.values(readRecord(root)).flatMap(Object.values);
-  const files = new Set(findings.flatMap(({ file }) => file.split(",")));
-  expect([...files].filter((path) => !existsSync(join(root, path)))).toEqual([]);
 });
 
 test("a sample has distinct mutants, and depends only on its seed", () => {
