@@ -17,6 +17,7 @@ afterEach(() => void vi.useRealTimers());
 
 function start({ source = {}, settings = {}, files = new Set<string>(), target = {} } = {}) {
   const lines: string[] = [];
+  const warnings: string[] = [];
   let index = 0;
   const begin = async () => ({
     position: { index: ++index, term: 1, time: 0 },
@@ -42,9 +43,10 @@ function start({ source = {}, settings = {}, files = new Set<string>(), target =
     settings: { backupMs: 10 * MINUTE, partMs: 0, keep: 2, ...settings },
     jobs: testJobs(),
     lines,
+    warnings,
   });
   const backups = () => [...files].filter((name) => name.endsWith(".backup"));
-  return { archiver, lines, files, backups };
+  return { archiver, lines, warnings, files, backups };
 }
 
 const pass = (minutes: number) => vi.advanceTimersByTimeAsync(minutes * MINUTE + 500);
@@ -67,10 +69,10 @@ test("a restored cluster makes backups even if it may not list its parent's arch
     if (folder.includes("ef01")) throw Object.assign(new Error("denied"), { code: "EACCES" });
     return [...files].flatMap((path) => (path.startsWith(folder) ? [path.split("/")[1]] : []));
   };
-  const { backups, lines } = start({ files, source: { origin }, target: { names } });
+  const { backups, warnings } = start({ files, source: { origin }, target: { names } });
   await vi.advanceTimersByTimeAsync(5 * MINUTE);
   expect(backups()).toHaveLength(2);
-  expect(lines.join()).not.toContain("failed");
+  expect(warnings).toEqual([expect.stringContaining("has a fork")]);
 });
 
 test("pruning continues past an old backup that cannot be removed", async () => {
@@ -123,12 +125,12 @@ test.for([true, false])("a stop checks for lost backups (they are lost: %s)", as
 });
 
 test("a stop does not warn of a backup that a peer has just replaced", async () => {
-  const { archiver, lines, files } = start();
+  const { archiver, warnings, files } = start();
   await pass(2);
   files.clear();
   files.add(backupName("abcd", NOON - MINUTE));
   await archiver.flush(Promise.resolve(), 10_000);
-  expect(lines.join()).not.toContain("have disappeared");
+  expect(warnings).toEqual([]);
 });
 
 test.for([
@@ -156,13 +158,13 @@ test("a node warns if an older copy replaces its location", async () => {
 
 test("backups that a peer with a wrong clock has pruned cause no warning", async () => {
   const { files, backups } = start({ settings: { keep: 1 } });
-  const { lines } = start({ files, source: { rank: () => null } });
+  const { warnings } = start({ files, source: { rank: () => null } });
   await pass(3);
   const [first] = backups();
   vi.setSystemTime(NOON - 24 * 60 * MINUTE);
   await pass(25);
   expect(backups()).not.toContain(first);
-  expect(lines.join()).not.toContain("have disappeared");
+  expect(warnings).toEqual([]);
 });
 
 test("a backup whose label hangs releases the state", async () => {
@@ -248,12 +250,12 @@ describe("a backup that no majority has confirmed", () => {
   });
 
   test("waits for three rounds of the check, each of which may wait for a member", async () => {
-    const { backups, lines, isConfirmed } = await unconfirmed(MINUTE);
+    const { backups, warnings, isConfirmed } = await unconfirmed(MINUTE);
     await pass(3);
     isConfirmed.mockReturnValue(true);
     await pass(0);
     expect(backups()).toHaveLength(1);
-    expect(lines.join()).not.toContain("failed");
+    expect(warnings).toEqual([]);
   });
 
   test("fails with a warning, and is retried", async () => {

@@ -3,10 +3,11 @@ import { tickMsOf } from "../../src/backup/writing/archive-steps.ts";
 import { Archiver } from "../../src/backup/writing/archiver.ts";
 import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 
-export function startArchiver({ source, target, settings, jobs, lines }): Archiver {
+export function startArchiver({ source, target, settings, jobs, lines, warnings = [] }): Archiver {
   const all = { backupMs: 86_400_000, partMs: 20, keep: 100, queueBytesMax: 1e8, ...settings };
   const job = jobs.every("the backups", tickMsOf(all), () => archiver.tick());
   const note = (line: string) => lines.push(line);
+  const warn = (line: string) => [lines, warnings].forEach((list) => list.push(line));
   const archiver = new Archiver({
     source: {
       id: "n1",
@@ -32,7 +33,7 @@ export function startArchiver({ source, target, settings, jobs, lines }): Archiv
     settings: all,
     clock: nodeClock,
     wallClock: () => Date.now(),
-    log: { info: note, warn: note },
+    log: { info: note, warn },
     pause: () => new Promise((resolve) => nodeClock.defer(resolve)),
     tickNow: job.run,
     signal: jobs.signal,
