@@ -2,13 +2,13 @@
 import type { FastifyRequest } from "fastify";
 import { z } from "zod";
 import { byteStringToText, textToByteString } from "../../lib/buffer.nodejs.ts";
-import { type Permission, type Role, ROOT, type User } from "../../core/kv/auth/users.ts";
+import { type Permission, type Role, type User } from "../../core/kv/auth/users.ts";
 import { prefixEnd } from "../../core/kv/mvcc/key.ts";
 import { type KeyRange, prefixRange } from "../../core/kv/mvcc/query.ts";
 import { parseCredentials } from "../../service/auth/credentials.ts";
-import type { TokenView, UserAdmin } from "../../service/auth/users.ts";
+import type { TokenView } from "../../service/auth/users.ts";
 import { type Call, userOf } from "../../net/request/call.ts";
-import { asServiceError, ServiceError } from "../../net/request/errors.ts";
+import { ServiceError } from "../../net/request/errors.ts";
 import { parseKey, parsePrefix } from "../body.ts";
 import { commonParams, flag, ttl } from "../params.ts";
 import {
@@ -109,7 +109,7 @@ export const userRoutes = [
     async handle({ service, call, path, query, body: { roles = null, password = null } }) {
       const name = nameIn(path, USERS);
       const changed = query.create_only
-        ? await createUser(service.users, { name, roles, password }, call)
+        ? await service.users.create(name, { roles, password }, call)
         : await service.users.put(name, { roles, password }, call);
       return listResponse(serializeUser(changed));
     },
@@ -199,7 +199,7 @@ export const userRoutes = [
         isOperator: body.operator,
       };
       const changed = query.create_only
-        ? await createRole(service.users, role, call)
+        ? await service.users.createRole(role, call)
         : await service.users.putRole(role, call);
       return listResponse(serializeRole(changed));
     },
@@ -288,36 +288,6 @@ export const userRoutes = [
     },
   }),
 ];
-
-interface NewUser {
-  readonly name: string;
-  readonly roles: readonly string[] | null;
-  readonly password: string | null;
-}
-
-/** Rejects with USER_EXISTS if the name is in use. */
-async function createUser(users: UserAdmin, wanted: NewUser, call: Call): Promise<User> {
-  const { name, roles, password } = wanted;
-  // A missing role must be refused before the user exists.
-  for (const role of roles ?? []) if (role !== ROOT) await users.role(role, call);
-  await users.add(name, password, call);
-  return users.put(name, { roles, password: null }, call).catch(failAfterCreation);
-}
-
-/** Rejects with ROLE_EXISTS if the name is in use. */
-async function createRole(users: UserAdmin, role: Role, call: Call): Promise<Role> {
-  // The built-in role has full access, whatever permissions are stored for it.
-  if (role.name === ROOT) throw new ServiceError("ROLE_EXISTS", "the role root is built in");
-  await users.change({ type: "addRole", role: role.name }, call);
-  return users.putRole(role, call).catch(failAfterCreation);
-}
-
-/** The commands that create a user or role grant nothing, so a second command follows them. */
-function failAfterCreation(error: unknown): never {
-  const { message } = asServiceError(error);
-  const text = `the user or role was created, but it may lack its roles or permissions: ${message}`;
-  throw new ServiceError("COMMIT_TIMEOUT", text);
-}
 
 /** Returns the caller's user name, or null for an anonymous client. */
 function callerName(call: Call): string | null {

@@ -2,10 +2,16 @@
 import { byteStringToText, textToByteString } from "../../lib/buffer.nodejs.ts";
 import type { AuthChange } from "../../core/kv/auth/change.ts";
 import type { Token } from "../../core/kv/auth/tokens.ts";
-import type { AccessRequirement, Permission, Role, User } from "../../core/kv/auth/users.ts";
+import {
+  type AccessRequirement,
+  type Permission,
+  type Role,
+  ROOT,
+  type User,
+} from "../../core/kv/auth/users.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import { type Call, userOf, withNewDeadline } from "../../net/request/call.ts";
-import { ServiceError } from "../../net/request/errors.ts";
+import { asServiceError, ServiceError } from "../../net/request/errors.ts";
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import { accessRefused, refusalError } from "../refusals.ts";
 import type { Authenticator, AuthenticatorDeps } from "./credentials.ts";
@@ -25,6 +31,11 @@ export interface UserAdminDeps extends AuthenticatorDeps {
   readonly propagation: Propagation;
   readonly scheduler: Scheduler;
   readonly sessionMs?: number | undefined;
+}
+
+interface UserFields {
+  readonly password: string | null;
+  readonly roles: readonly string[] | null;
 }
 
 export interface NewToken {
@@ -83,15 +94,16 @@ export class UserAdmin {
     await this.change({ type: "addUser", user: textToByteString(user), passwordHash }, call);
   }
 
+  /** Rejects with USER_EXISTS if the name is in use. */
+  async create(user: string, { password, roles }: UserFields, call: Call): Promise<User> {
+    // A missing role must be refused before the user exists.
+    for (const role of roles ?? []) if (role !== ROOT) await this.role(role, call);
+    await this.add(user, password, call);
+    return this.put(user, { roles, password: null }, call).catch(failAfterCreation);
+  }
+
   /** Creates the user, or updates the fields that are not null. */
-  async put(
-    user: string,
-    {
-      password,
-      roles,
-    }: { readonly password: string | null; readonly roles: readonly string[] | null },
-    call: Call,
-  ): Promise<User> {
+  async put(user: string, { password, roles }: UserFields, call: Call): Promise<User> {
     const passwordHash = await this.#hash(user, password, call);
     const newRoles = roles?.map(textToByteString) ?? null;
     const name = textToByteString(user);
@@ -108,6 +120,14 @@ export class UserAdmin {
   async changeRole(change: Extract<AuthChange, { role: string }>, call: Call): Promise<Role> {
     await this.change(change, call);
     return this.#readBack(({ roles }) => roles.get(change.role));
+  }
+
+  /** Rejects with ROLE_EXISTS if the name is in use. */
+  async createRole(role: Role, call: Call): Promise<Role> {
+    // The built-in role has full access, whatever permissions are stored for it.
+    if (role.name === ROOT) throw new ServiceError("ROLE_EXISTS", "the role root is built in");
+    await this.change({ type: "addRole", role: role.name }, call);
+    return this.putRole(role, call).catch(failAfterCreation);
   }
 
   /** Creates the role, or replaces its permissions. */
@@ -281,4 +301,11 @@ export class UserAdmin {
     await this.change({ type: "addToken", hash: hashToken(token), ...about }, call);
     return token;
   }
+}
+
+/** The commands that create a user or role grant nothing, so a second command follows them. */
+function failAfterCreation(error: unknown): never {
+  const { message } = asServiceError(error);
+  const text = `the user or role was created, but it may lack its roles or permissions: ${message}`;
+  throw new ServiceError("COMMIT_TIMEOUT", text);
 }
