@@ -32,7 +32,7 @@ export function startBackgroundJobs(parts: NodeComponents, gate: Gate, context: 
   announceReady(() => gate.health.isReady, config.clientUrl, context);
   parts.service.whenCaughtUp(() => {
     stopPretenuring();
-    parts.service.readProbe.start(jobs);
+    parts.service.lag.startProbe(jobs);
   });
   watchQuorum(parts, gate, context);
   warnIfNoLeader(parts, gate, context);

@@ -25,7 +25,6 @@ import type { Addresses } from "./cluster/cluster-view.ts";
 import { startCompaction, whenPurged } from "./compaction.ts";
 import { ConsistencyCheck } from "./cluster/consistency-check.ts";
 import { ReadBarrier, type ReadBarrierDeps } from "./cluster/read-barrier.ts";
-import { ReadProbe } from "./cluster/read-probe.ts";
 import { Renewer, type RenewerDeps } from "./renewals/renewer.ts";
 import { SharedRead } from "./cluster/shared-read.ts";
 import { readIndexCalls } from "./cluster/leader-calls.ts";
@@ -149,7 +148,6 @@ export class KvService {
   readonly alarms: Alarms;
   readonly leaderLoss: LeaderLoss;
   readonly lag: LagMonitor;
-  readonly readProbe: ReadProbe;
   readonly renewer: Renewer;
   readonly sharedRead: SharedRead;
   readonly load = new ClientRequestStats();
@@ -176,14 +174,14 @@ export class KvService {
     this.#deps = deps;
     this.audit = audit;
     const scheduler = (this.scheduler = deps.scheduler ?? new Scheduler(clock));
-    const lag = (this.lag = new LagMonitor({ ...deps, scheduler }));
+    const tryRead = (timeoutMs: number) => this.tryCatchUp(timeoutMs);
+    const lag = (this.lag = new LagMonitor({ ...deps, scheduler, tryRead }));
     this.watches = this.#createWatchHub();
     leaders.update(node.status());
     this.leaderLoss = new LeaderLoss({ ...deps, scheduler, electionMs: limits.electionMs });
     const readIndexes = readIndexCalls({ ...deps, guard, callTimeoutMs }, deps.node.forwardedReads);
     const readBarrier = new ReadBarrier({ ...deps, readIndexes, lag, load: this.load });
     this.#readBarrier = readBarrier;
-    this.readProbe = new ReadProbe({ ...deps, readBarrier });
     this.sharedRead = new SharedRead({ ...deps, readBarrier });
     const reports = (this.reports = new MemberReports(deps));
     this.placement = new Placement({ ...deps, guard, reports });
@@ -349,7 +347,7 @@ export class KvService {
    * latest. Throws ServiceError.
    */
   watch(options: WatchOptions, call: Call): Watch {
-    const isBehind = options.needsLeader === false ? this.lag.isBehindLeader : this.lag.isBehind;
+    const isBehind = this.lag.hasReached(options.needsLeader === false ? "behindLeader" : "behind");
     // Without a leader, no other node may be any better.
     if (isBehind && this.leadership.leader !== null) throw behindError();
     const watch = this.openWatch(options, call);
@@ -473,7 +471,7 @@ export class KvService {
     return serviceChecks(status, this.#deps.store, {
       isCaughtUp: this.#isCaughtUp,
       isCutOff: this.leaderLoss.isCutOff,
-      servesReads: this.readProbe.isPassing && !this.lag.isBehind,
+      servesReads: this.lag.level === "current",
       lostQuorum,
     });
   }

@@ -16,7 +16,7 @@ export interface WatchHubDeps {
   readonly store: KvStore;
   readonly clock: Clock;
   /** Whether this node may have missed changes for too long. */
-  readonly lag: { readonly isBehind: boolean };
+  readonly lag: { hasReached(level: "behind"): boolean };
   readonly limits?: Partial<WatchLimits> | undefined;
 }
 
@@ -294,7 +294,7 @@ export class WatchHub {
   /** Handles timeouts, progress events and keep-alives, for a bounded number of watchers. */
   #tick(): void {
     const now = this.#deps.clock.now();
-    const { isBehind } = this.#deps.lag;
+    const isBehind = this.#deps.lag.hasReached("behind");
     let count = 0;
     for (const watcher of this.#watchers) {
       if (count === this.#limits.writesPerTurn) return;

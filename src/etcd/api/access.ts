@@ -76,8 +76,8 @@ export class CallAccess {
     const lag = this.#gate.service?.lag;
     // A renewal has its own timeout, and "no leader" makes etcd's Go client drop some leases.
     if (lag === undefined || method === Lease.method.leaseKeepAlive) return () => {};
-    if (lag.isBehind) throw etcdError("noLeader");
-    return lag.whenBehind(run);
+    if (lag.hasReached("behind")) throw etcdError("noLeader");
+    return lag.whenReached("behind", run);
   }
 
   /**

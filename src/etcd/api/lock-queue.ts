@@ -106,7 +106,7 @@ export async function firstKeyAfterOutage(
       return await firstKeyInQueue(backend, name, context.call);
     } catch (error) {
       if (!OUTAGE_ERRORS.has(asServiceError(error).code) || context.scope.isClosed) throw error;
-      if (backend.service.lag.isBehindLeader) throw etcdError("noLeader");
+      if (backend.service.lag.hasReached("behindLeader")) throw etcdError("noLeader");
     }
   }
 }
@@ -148,6 +148,6 @@ export function watchQueue(
     },
     onAbort: () => onEnd(etcdError("stopped")),
   });
-  context.onClose(service.lag.whenBehindLeader(() => onEnd(etcdError("noLeader"))));
+  context.onClose(service.lag.whenReached("behindLeader", () => onEnd(etcdError("noLeader"))));
   open();
 }

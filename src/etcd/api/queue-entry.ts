@@ -59,7 +59,7 @@ export async function joinQueue(
   call: Call,
 ): Promise<QueueEntry> {
   // The put would time out here, and still be applied.
-  if (service.lag.isBehindLeader) throw etcdError("noLeader");
+  if (service.lag.hasReached("behindLeader")) throw etcdError("noLeader");
   const lease = given === 0n ? await grant(service, call) : toStoreLeaseId(given);
   const key = `${queuePrefix(name)}${lease.toString(16)}` as Key;
   const actor = { author: call.author, client: call.client };

@@ -1,6 +1,6 @@
 /**
- * Decides when this node's lag is so long that its clients must move to another node
- * (src/core/raft/lag.ts). Readiness, watches, waiters and `max_stale` all ask here.
+ * Decides whether this node is current. Readiness, watches, waiters and `max_stale` all ask here.
+ * The inputs are the lag in time (lag-measures.ts) and a regular read (read-probe.ts).
  *
  * If commits or disk syncs are slow, a member that is behind waits longer before it ends watches
  * and pending lock requests. If all members are equally slow, no member counts as behind, so
@@ -10,9 +10,21 @@ import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import type { Scheduler } from "../../lib/scheduler.ts";
 import { LagMeasures, type LagMeasuresDeps } from "./lag-measures.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
+import { ReadProbe, type ReadProbeDeps } from "./read-probe.ts";
 
-export interface LagMonitorDeps extends LagMeasuresDeps {
-  readonly leaders: Pick<LeaderWatch, "listen" | "self">;
+/**
+ * How far a node is from being current. Each level includes the consequences of those before it.
+ *
+ * - `slow`: linearizable reads time out, so the node is not ready. All members may be that slow.
+ * - `behind`: the lag is so long that watches and waiters must end.
+ * - `behindLeader`: the lag is that long even without the time in which there was no leader. The
+ *   calls that outlast an outage must end too.
+ */
+export type LagLevel = (typeof LEVELS)[number];
+const LEVELS = ["current", "slow", "behind", "behindLeader"] as const;
+
+export interface LagMonitorDeps extends LagMeasuresDeps, Pick<ReadProbeDeps, "tryRead"> {
+  readonly leaders: Pick<LeaderWatch, "listen" | "self" | "leader" | "changesSeen">;
   readonly scheduler: Pick<Scheduler, "clock" | "defer" | "guard">;
   readonly limits: { readonly electionMs: number };
   readonly warn?: (line: string) => void;
@@ -41,6 +53,7 @@ class LagTimer {
 export class LagMonitor {
   readonly measures: LagMeasures;
   readonly #deps: LagMonitorDeps;
+  readonly #probe: ReadProbe;
   /** The lag during which this process ran. A pause may have hit all members. */
   readonly #running = new LagTimer();
   /** The lag during which it also heard a leader. An outage may have hit all members too. */
@@ -49,6 +62,7 @@ export class LagMonitor {
   constructor(deps: LagMonitorDeps) {
     this.#deps = deps;
     this.measures = new LagMeasures(deps);
+    this.#probe = new ReadProbe(deps);
   }
 
   start(jobs: Jobs): void {
@@ -61,34 +75,32 @@ export class LagMonitor {
     jobs.onStop(leaders.listen(onChange));
   }
 
+  /** Must be called when this node has caught up after its start. */
+  startProbe(jobs: Jobs): void {
+    this.#probe.start(jobs);
+  }
+
   /** For how long this node may have missed committed entries. Infinite until it has caught up. */
   get ms(): number {
     return this.measures.lagMs(this.#deps.node.status());
   }
 
-  /** Whether the lag is so long that watches and waiters must end. */
-  get isBehind(): boolean {
-    return this.#running.isExpired && !this.#hasRecovered;
+  get level(): LagLevel {
+    // A node that has caught up serves its clients at once, without waiting for the next check.
+    if (this.#running.isExpired && this.ms >= this.#deps.timeouts.silenceMs) {
+      return this.#withLeader.isExpired ? "behindLeader" : "behind";
+    }
+    return this.#probe.isPassing ? "current" : "slow";
   }
 
-  /** Like `isBehind`, for calls that outlast an outage: time without a leader does not count. */
-  get isBehindLeader(): boolean {
-    return this.#withLeader.isExpired && !this.#hasRecovered;
+  /** Whether the node is at this level, or at a worse one. */
+  hasReached(level: LagLevel): boolean {
+    return LEVELS.indexOf(this.level) >= LEVELS.indexOf(level);
   }
 
-  /** A node that has caught up serves its clients at once, without waiting for the next check. */
-  get #hasRecovered(): boolean {
-    return this.ms < this.#deps.timeouts.silenceMs;
-  }
-
-  /** Calls `run` once, at the next check that finds this node behind. Returns a cancel function. */
-  whenBehind(run: () => void): () => void {
-    return this.#running.listen(run);
-  }
-
-  /** Like `whenBehind`, for `isBehindLeader`. */
-  whenBehindLeader(run: () => void): () => void {
-    return this.#withLeader.listen(run);
+  /** Calls `run` once, at the next check that finds this level. Returns a cancel function. */
+  whenReached(level: "behind" | "behindLeader", run: () => void): () => void {
+    return (level === "behind" ? this.#running : this.#withLeader).listen(run);
   }
 
   #check(): void {

@@ -5,10 +5,10 @@
 import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
-import type { ReadBarrier } from "./read-barrier.ts";
 
 export interface ReadProbeDeps {
-  readonly readBarrier: Pick<ReadBarrier, "tryWaitForReadIndex">;
+  /** Resolves to whether a linearizable read has succeeded within this time. */
+  readonly tryRead: (timeoutMs: number) => Promise<boolean>;
   readonly leaders: Pick<LeaderWatch, "leader" | "self" | "changesSeen">;
   readonly timeouts: Pick<Timeouts, "requestMs">;
   readonly warn?: (line: string) => void;
@@ -57,11 +57,11 @@ export class ReadProbe {
 
   /** Tries one read. Calls must not overlap. */
   async run(): Promise<void> {
-    const { readBarrier, leaders, timeouts, warn } = this.#deps;
+    const { tryRead, leaders, timeouts, warn } = this.#deps;
     const { changesSeen } = leaders;
     this.#probedLeader = leaders.leader;
     const timeoutMs = this.isPassing ? timeouts.requestMs : timeouts.requestMs / 2;
-    if (this.#isLeader || (await readBarrier.tryWaitForReadIndex(timeoutMs))) {
+    if (this.#isLeader || (await tryRead(timeoutMs))) {
       this.#successesNeeded = Math.max(0, this.#successesNeeded - 1);
     } else if (leaders.leader === null || leaders.changesSeen !== changesSeen) {
       // The lack of a leader explains the failure, so one success is enough to recover.

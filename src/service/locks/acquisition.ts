@@ -31,7 +31,7 @@ import type { WaiterLeases } from "./waiter-leases.ts";
 export interface AcquisitionDeps {
   readonly store: Pick<KvStore, "get" | "clusterTime">;
   readonly clock: Clock;
-  readonly lag: Pick<LagMonitor, "whenBehind">;
+  readonly lag: Pick<LagMonitor, "whenReached">;
   readonly queues: LockQueues;
   readonly leases: WaiterLeases;
   readonly writer: LockWriter;
@@ -188,7 +188,7 @@ export class Acquisition {
       };
       const stopTimer = clock.after(Math.ceil(until - clock.now()), finish);
       const stopWaiting = queues.whenFirstInQueue(this.#prefix, this.#key, finish);
-      const stopMonitoring = lag.whenBehind(() => {
+      const stopMonitoring = lag.whenReached("behind", () => {
         reject(behindError());
         finish();
       });

@@ -160,7 +160,7 @@ export class WatchFixture {
     // The threshold of 0 stores every range delete as one change, however few keys it has.
     this.store = new KvStore(0, guard);
     const { store, clock } = this;
-    this.hub = new WatchHub({ store, clock, lag: this, limits });
+    this.hub = new WatchHub({ store, clock, lag: { hasReached: () => this.isBehind }, limits });
   }
 
   put(name: string, value: string): void {

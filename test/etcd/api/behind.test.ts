@@ -17,7 +17,7 @@ async function start() {
   onTestFinished(() => client.close());
   for (const ID of [1n, 2n]) await client.call(Lease.method.leaseGrant, { ID, TTL: 600n });
   const { lag, locks } = site.service;
-  const fallBehind = () => vi.spyOn(lag, "isBehind", "get").mockReturnValue(true);
+  const fallBehind = () => vi.spyOn(lag, "level", "get").mockReturnValue("behind");
   return { client, lag, queues: locks.queues, fallBehind };
 }
 
@@ -39,11 +39,11 @@ test("a keep-alive does not get the error that makes etcd's client drop leases",
 
 test("a lock waiter fails, and its key is deleted", async () => {
   const { client, lag, queues, fallBehind } = await start();
-  const whenBehindLeader = vi.spyOn(lag, "whenBehindLeader");
+  const whenReached = vi.spyOn(lag, "whenReached");
   const lock = (lease) => client.call(Lock.method.lock, { name: Buffer.from("job"), lease });
   await lock(1n);
   const waiting = lock(2n);
-  const [notify] = await until("the call waits", () => whenBehindLeader.mock.lastCall ?? null);
+  const [, notify] = await until("the call waits", () => whenReached.mock.lastCall ?? null);
   fallBehind();
   notify();
   expect(await waiting).toEqual(NO_LEADER);
@@ -52,7 +52,7 @@ test("a lock waiter fails, and its key is deleted", async () => {
 
 test("a new lock request is refused before it adds a key", async () => {
   const { client, lag, queues } = await start();
-  vi.spyOn(lag, "isBehindLeader", "get").mockReturnValue(true);
+  vi.spyOn(lag, "level", "get").mockReturnValue("behindLeader");
   const request = { name: Buffer.from("job"), lease: 1n };
   expect(await client.call(Lock.method.lock, request)).toEqual(NO_LEADER);
   expect(queues.has("job/1")).toBe(false);

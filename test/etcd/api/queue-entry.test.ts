@@ -55,11 +55,8 @@ describe.each([Lock.method.lock, Election.method.campaign])("$name", (method) =>
     async (state) => {
       const { service, wait, cancel, hasKey } = await start(method);
       const call = await wait();
-      vi.spyOn(
-        state === "isBehind" ? service.lag : service.leaderLoss,
-        state,
-        "get",
-      ).mockReturnValue(true);
+      if (state === "isBehind") vi.spyOn(service.lag, "level", "get").mockReturnValue("behind");
+      else vi.spyOn(service.leaderLoss, "isCutOff", "get").mockReturnValue(true);
       await cancel(call);
       await expect.poll(hasKey).toBe(false);
     },

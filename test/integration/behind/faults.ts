@@ -156,7 +156,7 @@ async function keepWriting({ healthy }, { clients, bytes }) {
 export async function outage(cluster) {
   for (const { proxy } of cluster.all) for (const { name } of cluster.all) proxy.cut(name);
   await sleep(OUTLAST_MS);
-  await until("the member is behind", () => cluster.victim.parts.service.lag.isBehind);
+  await until("the member is behind", () => cluster.victim.parts.service.lag.hasReached("behind"));
   heal(cluster);
 }
 

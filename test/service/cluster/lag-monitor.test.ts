@@ -7,14 +7,14 @@ import { ReliableCluster } from "../../verify/sim/reliable-cluster.ts";
 import { leaderOf } from "../../verify/sim/sim-node.ts";
 import { keyFor, linearizable, putOf } from "../lab.ts";
 
-async function start(given = {}, limits = {}) {
+async function start(given = {}, limits = {}, { isProbing = true } = {}) {
   const options = { nodes: 3, trailingEntries: 20, repeatPercent: 0, windowMessages: 100 };
   const cluster = new ReliableCluster("lag", { ...options, ...given }, limits);
   const { nodes, events, network } = cluster;
   const serviceOf = (node) => cluster.services.serviceOf(node);
   for (const node of nodes) node.start();
   await cluster.runFor(3_000);
-  for (const node of nodes) serviceOf(node).readProbe.start(node.life.jobs);
+  for (const node of isProbing ? nodes : []) serviceOf(node).lag.startProbe(node.life.jobs);
   const leader = leaderOf(nodes);
   const follower = nodes.find((node) => node !== leader);
   const ended = [];
@@ -104,7 +104,7 @@ test("a follower whose heartbeats are as late as its entries tells its clients",
   expect(run.ended).toEqual([`${run.follower.id} NO_LEADER`]);
   expect(await run.readStale(10_000)).toBe("TOO_STALE");
   expect(() => run.watch(run.follower)).toThrow("is far behind");
-  expect(run.serviceOf(run.follower).lag.isBehindLeader).toBe(true);
+  expect(run.serviceOf(run.follower).lag.hasReached("behindLeader")).toBe(true);
 });
 
 test.each([
@@ -135,10 +135,9 @@ test("a leader that may have been replaced during its pause serves no max_stale"
 });
 
 test("requests that have waited for the end of an outage are served", async () => {
-  const run = await start();
-  const { cluster, nodes, serviceOf } = run;
   // The outage may end between two probes.
-  for (const node of nodes) serviceOf(node).readProbe.run = async () => {};
+  const run = await start({}, {}, { isProbing: false });
+  const { cluster, nodes, serviceOf } = run;
   cutAll(run);
   for (const node of nodes) void serviceOf(node).tryCatchUp(1_000);
   await cluster.runFor(15_000);
@@ -164,13 +163,13 @@ test.each([
   const run = await start();
   const { lag } = run.serviceOf(run.follower);
   let calls = 0;
-  lag.whenBehindLeader(() => calls++);
+  lag.whenReached("behindLeader", () => calls++);
   inject(run);
   await run.fillWindow();
   await run.cluster.runFor(10_000);
-  expect([calls, lag.isBehindLeader]).toEqual([0, false]);
+  expect([calls, lag.hasReached("behindLeader")]).toEqual([0, false]);
   await run.cluster.runFor(5_000);
-  expect([calls, lag.isBehindLeader]).toEqual([1, true]);
+  expect([calls, lag.hasReached("behindLeader")]).toEqual([1, true]);
 });
 
 test.each([
@@ -180,11 +179,11 @@ test.each([
   const run = await start();
   const behind = [];
   for (const node of run.nodes)
-    run.serviceOf(node).lag.whenBehindLeader(() => behind.push(node.id));
+    run.serviceOf(node).lag.whenReached("behindLeader", () => behind.push(node.id));
   for (let round = 0; round < 3; round++) {
     inject(run);
     await run.writeFor(30_000);
-    expect(run.serviceOf(run.follower).lag.isBehind).toBe(true);
+    expect(run.serviceOf(run.follower).lag.hasReached("behind")).toBe(true);
     run.network.heal();
     await run.cluster.runFor(5_000);
   }
@@ -215,7 +214,7 @@ describe("no watch ends", () => {
     await cluster.runUntil("a new leader", 1_000, () => follower.leads);
     for (const { diskFaults } of nodes) diskFaults.hangs = true;
     await cluster.runFor(40_000);
-    expect(run.serviceOf(leader).readProbe.isPassing).toBe(false);
+    expect(run.serviceOf(leader).lag.level).toBe("slow");
     expect(run.ended).toEqual([]);
   });
 
@@ -224,7 +223,7 @@ describe("no watch ends", () => {
     const run = await start({ windowBytes: 1_000_000 }, { writes: serviceLimits(0, {}).writes });
     run.congest(run.nodes, 0.2, 1_500);
     await run.writeFor(50_000);
-    expect(run.serviceOf(run.follower).readProbe.isPassing).toBe(false);
+    expect(run.serviceOf(run.follower).lag.level).toBe("slow");
     expect(run.ended).toEqual([]);
   });
 

@@ -10,9 +10,9 @@ function start() {
   const elect = (leader) => leaders.update({ term: 1, role: "follower", leader });
   elect("n2");
   let readMs = 0;
-  const readBarrier = { tryWaitForReadIndex: async (timeoutMs) => readMs < timeoutMs };
+  const tryRead = async (timeoutMs) => readMs < timeoutMs;
   const warn = vi.fn();
-  const probe = new ReadProbe({ readBarrier, leaders, timeouts: { requestMs: 5_000 }, warn });
+  const probe = new ReadProbe({ tryRead, leaders, timeouts: { requestMs: 5_000 }, warn });
   /** Returns `+` or `-` for the state after each read of the given duration. */
   const after = async (...seconds) => {
     let states = "";

@@ -113,7 +113,7 @@ export class SimServices {
     this.served.set(node.id, { generation, service, leaders });
     node.onJob = this.settles(() => {});
     service.start(life.jobs);
-    if (this.deps.probesReads) service.whenCaughtUp(() => service.readProbe.start(life.jobs));
+    if (this.deps.probesReads) service.whenCaughtUp(() => service.lag.startProbe(life.jobs));
     const { consistencyCheck } = service;
     consistencyCheck.onCorruption((where) => this.divergenceReports.push(`${node.id} ${where}`));
     new DivergenceCheck({

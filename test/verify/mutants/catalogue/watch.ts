@@ -128,7 +128,7 @@ export const watch: readonly Mutation[] = [
     edits: [
       {
         file: "src/core/watch/hub.ts",
-        from: "const { isBehind } = this.#deps.lag;",
+        from: 'const isBehind = this.#deps.lag.hasReached("behind");',
         to: "const isBehind = false;",
       },
     ],
