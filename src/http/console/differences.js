@@ -1,5 +1,5 @@
 /** Compares a prefix at an earlier revision with its current state, as the preview of an undo. */
-import { html, useRef, useState } from "./html.js";
+import { html, useLayoutEffect, useRef, useState } from "./html.js";
 import { keyLabel } from "./bytes.js";
 import { count, plural } from "./format.js";
 import { useRead, useSlice } from "./hooks.js";
@@ -8,7 +8,13 @@ import { EditButton, Pager } from "./components.js";
 import { Problem } from "./problem.js";
 import { withTime } from "./revision-times.js";
 import { keysHash } from "./routes.js";
-import { chooseSelection, chosenSelection, isSelected, selectionOf } from "./selection.js";
+import {
+  chooseSelection,
+  currentSelection,
+  isSelected,
+  keepSelection,
+  selectionOf,
+} from "./selection.js";
 import { redrawSoon, state } from "./store.js";
 import { askToUndo } from "./undo-dialog.js";
 import { planUndo } from "./undo-plan.js";
@@ -49,9 +55,8 @@ function List({ plan }) {
   const { route } = state;
   const { steps } = plan;
   const { shown, pager } = useSlice(steps, PAGE);
-  // The first plan decides, because the console also compares again by itself.
-  const [first] = useState(() => selectionOf(steps));
-  const selection = chosenSelection(route) ?? (route.select === "none" ? new Map() : first);
+  const selection = currentSelection(steps);
+  useLayoutEffect(() => keepSelection(selection), [selection, route.select]);
   const selected = steps.filter((step) => isSelected(selection, step));
   const isAll = steps.every((step) => step.action === "skip" || isSelected(selection, step));
   const choose = (chosen) => chooseSelection(route, selectionOf(chosen));

@@ -9,7 +9,7 @@ let position = 0;
 
 export function startRouter() {
   position = history.state?.position ?? 0;
-  history.replaceState({ position }, "");
+  history.replaceState({ ...history.state, position }, "");
   change({ route: parseRoute(location.hash) });
   addEventListener("popstate", follow);
   addEventListener("beforeunload", (event) => {
@@ -26,6 +26,19 @@ export function navigateWithDraft(hash) {
   position += 1;
   history.pushState({ position }, "", hash);
   change({ route: parseRoute(hash) });
+}
+
+/** Changes the URL of the current view, and saves `view` with it, which outlasts a reload. */
+export function replaceRoute(route, view) {
+  // The browser may have left the view already, and not have reported that yet.
+  if (routeToHash(parseRoute(location.hash)) !== routeToHash(state.route)) return;
+  history.replaceState({ position, view }, "", routeToHash(route));
+  change({ route });
+}
+
+/** What `replaceRoute` has saved for the current entry of the browser's history, or null. */
+export function savedView() {
+  return history.state?.view ?? null;
 }
 
 function follow() {

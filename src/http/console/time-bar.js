@@ -16,7 +16,8 @@ export function GoToTime() {
 
 function show(revision) {
   const { route } = state;
-  navigate(keysHash({ ...route, revision, view: revision === null ? null : route.view }));
+  const view = revision === null ? null : route.view;
+  navigate(keysHash({ ...route, revision, view, select: null }));
 }
 
 function close() {
