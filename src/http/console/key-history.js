@@ -125,8 +125,14 @@ function showDiff(item) {
   });
 }
 
+/** The revision that a row links to. For a removal, it is the last one with the key's value. */
+function linkedRevision(row) {
+  return isRemoval(row) && row.previous ? row.revision - 1 : row.revision;
+}
+
 function Actions({ item }) {
-  const { key, revision, previous } = item;
+  const { key, previous } = item;
+  const revision = linkedRevision(item);
   return html`<div class="actions">
     ${previous !== undefined && html`<button onClick=${() => showDiff(item)}>Show diff</button>`}
     <a href=${keysHash({ key, revision, view: "compare" })}
@@ -152,7 +158,7 @@ export function History({ item }) {
   const trigger = item?.revision ?? whenKeysChange();
   const { data, error, pager } = usePages(read, [key, revision], trigger);
   const link = (row) => {
-    return html`<a href=${keysHash({ key, revision: row.revision })}>${titleOf(row)}</a>`;
+    return html`<a href=${keysHash({ key, revision: linkedRevision(row) })}>${titleOf(row)}</a>`;
   };
   const columns = [
     ["Version", link],

@@ -35,7 +35,17 @@ export function offerUndo(text, revision, target) {
  * each target to its state before that revision.
  */
 export function askToUndoChange(revision, targets) {
-  const returns = targets.map((target) => ({ target, revision: revision - 1, change: revision }));
+  return askToTakeBack({ revision: revision - 1, change: revision }, targets);
+}
+
+/** As `askToUndoChange`, for a series of deletes. Each is `{ key, revision }`, newest first. */
+export function askToUndoDeletes(deletes, targets) {
+  const span = { revision: deletes.at(-1).revision - 1, change: deletes[0].revision };
+  return askToTakeBack({ ...span, deletedKeys: new Set(deletes.map(({ key }) => key)) }, targets);
+}
+
+function askToTakeBack(wanted, targets) {
+  const returns = targets.map((target) => ({ ...wanted, target }));
   const onlyChange = { ...returns[0], isOnlyChange: true };
   return planAndAsk(onlyChange, [onlyChange, ...returns]);
 }
@@ -57,7 +67,9 @@ function titleOf(plan) {
   const { target, revision } = plan;
   if (!plan.isOnlyChange) return `Return ${nameOf(target)} to revision ${withTime(revision)}?`;
   const scope = target.prefix === "" ? "" : ` in ${nameOf(target)}`;
-  return `Take back revision ${withTime(plan.change)}${scope}?`;
+  const last = withTime(plan.change);
+  if (plan.deletedKeys === undefined) return `Take back revision ${last}${scope}?`;
+  return `Take back the deletes of revisions ${withTime(revision + 1)} to ${last}${scope}?`;
 }
 
 function nameOf({ key, prefix }) {
@@ -171,7 +183,7 @@ function report({ target, revision, present, steps }, { written, leftOut }, fail
   if (failure === null) navigate(keysHash(target));
   else {
     // The comparison also lists keys that were not in the plan, so it selects only the plan's.
-    const rest = { ...target, revision, view: "compare", select: state.route.select };
+    const rest = { ...target, revision, view: "compare", select: "none" };
     chooseSelection(rest, selectionOf(steps));
     navigate(keysHash(rest));
   }

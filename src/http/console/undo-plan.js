@@ -23,11 +23,17 @@ function keysOf({ target, present }, revision, signal) {
   return keysAt(send, { ...target, revision });
 }
 
-function stepsOf(plan, signal) {
+async function* stepsOf(plan, signal) {
   const { revision, change, present, isOnlyChange } = plan;
   const [before, current] = [keysOf(plan, revision, signal), keysOf(plan, present, signal)];
-  if (!isOnlyChange) return stepsBetween(before, current);
-  return stepsOfChange({ revision: change, before, after: keysOf(plan, change, signal), current });
+  if (!isOnlyChange) return yield* stepsBetween(before, current);
+  const states = { revision: change, before, after: keysOf(plan, change, signal), current };
+  for await (const step of stepsOfChange(states)) if (!isOutside(plan, step)) yield step;
+}
+
+/** Whether a step's key is not among the deletes that the user has chosen. */
+function isOutside({ deletedKeys }, { key }) {
+  return deletedKeys !== undefined && !deletedKeys.has(key);
 }
 
 /** The keys that differ from what the plan's change left. */
@@ -43,6 +49,8 @@ async function keysChangedLater({ target, change, present }, signal) {
  * `change` is the revision after `revision`, if the user has chosen that change. With
  * `isOnlyChange`, the steps take back nothing else. Without it, a step that also reverts a later
  * change has `revertsLater`.
+ *
+ * With `deletedKeys`, the change is a series of deletes, and `change` is its last revision.
  */
 export async function planUndo({ onStep = () => {}, ...wanted }, signal) {
   const { revision: present } = await readHistory({ min_revision: state.minRevision }, signal);
@@ -54,7 +62,8 @@ export async function planUndo({ onStep = () => {}, ...wanted }, signal) {
   for await (const step of stepsOf(plan, signal)) {
     size += step.value.length;
     const value = size <= KEPT_BYTES_MAX ? step.value : null;
-    steps.push({ ...step, value, revertsLater: step.action !== "skip" && later.has(step.key) });
+    const isLater = later.has(step.key) || isOutside(plan, step);
+    steps.push({ ...step, value, revertsLater: step.action !== "skip" && isLater });
     onStep();
   }
   return { ...plan, steps, hasValues: size <= KEPT_BYTES_MAX };

@@ -17,8 +17,9 @@ function queryOf({ key, prefix }) {
 }
 
 /**
- * Yields `{ key, what, revision, renewsLock }` for each change after `since` and up to `until`.
- * Only with `prev` can it recognize the renewal of a lock. Throws if it cannot read them all.
+ * Yields `{ key, what, revision, renewsLock, size }` for each change after `since` and up to
+ * `until`. `size` is the length of the value in the event. Only with `prev` can it recognize the
+ * renewal of a lock. Throws if it cannot read them all.
  */
 export async function* changesIn(target, { until, ...options }, signal) {
   for await (const event of eventsOf(target, options, signal)) {
@@ -62,7 +63,7 @@ function eventOf(target, event, about) {
     what === "updated" &&
     about.prev !== undefined &&
     isRenewal(key, versionOf(about), versionOf(about.prev));
-  return { key, what, revision: about.mod_revision, renewsLock };
+  return { key, what, revision: about.mod_revision, renewsLock, size: about.value?.length ?? 0 };
 }
 
 function versionOf({ value, encoding, lease }) {

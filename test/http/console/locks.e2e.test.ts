@@ -56,9 +56,9 @@ browserTest("Recent changes keeps a mistake in view among renewals", async () =>
   await ui.shows(NOTE, ".changes");
 
   await ui.page.locator(".changes .hint a").click();
-  await ui.shows("Page 1 of 5", ".changes");
+  await ui.shows("Repeated updates", ".changes");
   expect(ui.hash).toBe("#/keys?prefix=locks/");
-  expect(await changesOf(ui)).toEqual(Array(8).fill("job/web-1 updated"));
+  expect((await changesOf(ui)).at(-1)).toBe("job/web-1 updated 3,100 times");
   expect(await ui.page.locator(".changes").innerText()).not.toContain(NOTE);
   expect(ui.errors).toEqual([]);
 });

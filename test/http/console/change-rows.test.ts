@@ -1,0 +1,64 @@
+/** How Recent changes folds its rows. */
+import { describe, expect, test } from "vitest";
+import { foldRows, isBusy, repeatedUpdates } from "../../../src/http/console/change-rows.js";
+
+/** Makes rows, newest first, from changes such as "deleted a/b", which are oldest first. */
+function rowsOf(changes: readonly string[]) {
+  const rows = changes.map((change, at) => {
+    const [what, key] = change.split(" ");
+    return { revision: at + 1, key, what, keys: 1, names: [key] };
+  });
+  return rows.reverse();
+}
+
+function listed(changes: readonly string[]): string[] {
+  const all = rowsOf(changes);
+  const { rows } = foldRows(all, repeatedUpdates(all));
+  return rows.map(({ what, key, keys }) => `${what} ${key} ${keys}`).reverse();
+}
+
+const updates = (key: string, times: number): string[] => Array(times).fill(`updated ${key}`);
+const deletes = (folder: string, names: string) =>
+  Array.from(names, (name) => `deleted ${folder}${name}`);
+
+describe("a key with many updates", () => {
+  const isBusyAt = (times: number, periodMs: number) => {
+    const all = rowsOf(updates("a", times));
+    const timeOf = (revision: number) => new Date(revision * periodMs).toISOString();
+    const known = new Map(all.map(({ revision }) => [revision, timeOf(revision)]));
+    return repeatedUpdates(all).some((own) => isBusy(own, known));
+  };
+
+  test("is busy if they come quickly, or if there are very many", () => {
+    expect([isBusyAt(10, 30_000), isBusyAt(100, 3_600_000)]).toEqual([true, true]);
+  });
+
+  test("is not busy if it is only edited now and then", () => {
+    expect([isBusyAt(9, 1_000), isBusyAt(99, 60_000)]).toEqual([false, false]);
+  });
+});
+
+describe("a series of deletes", () => {
+  test("continues past changes of other folders, and past busy keys in its own", () => {
+    const others = ["updated b/x", "deleted b/y", ...updates("a/beat", 10)];
+    expect(listed([...deletes("a/", "12"), ...others, ...deletes("a/sub/", "34")])).toEqual([
+      "updated b/x 1",
+      "deleted b/y 1",
+      "deleted a/ 4",
+    ]);
+  });
+
+  test("ends at another change of its folder", () => {
+    expect(listed([...deletes("a/", "12"), "created a/x", ...deletes("a/", "345")])).toEqual([
+      "deleted a/1 1",
+      "deleted a/2 1",
+      "created a/x 1",
+      "deleted a/ 3",
+    ]);
+  });
+
+  test("never begins before the last update of a key that it deletes", () => {
+    const changes = [...deletes("a/", "123"), ...updates("a/6", 10), ...deletes("a/", "456")];
+    expect(listed(changes)).toEqual(["deleted a/ 3", "deleted a/ 3"]);
+  });
+});
