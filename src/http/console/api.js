@@ -1,11 +1,14 @@
 /** API requests. Each belongs to the session that sent it: see session.js. */
 import { errorOf, noResponse } from "./api-error.js";
 import { bytesOfText } from "./bytes.js";
+import { withIdempotencyKey } from "./idempotency.js";
 import { endRefusedSession, sessionCredentials, sessionSignal, withinSession } from "./session.js";
 import { change, refresh, state } from "./store.js";
 
 /** A proxy can still send requests to a removed node, and then picks another for the next one. */
 const ATTEMPTS_MAX = 3;
+/** The routes that accept an idempotency key. The others ignore or refuse it. */
+const IDEMPOTENT_PATH = /^\/v1\/(kv|leases|locks)\b/;
 
 /** Cancels the requests to a node that has failed, which could otherwise hang for minutes. */
 let connection = new AbortController();
@@ -29,6 +32,7 @@ export async function sendDetached(path, options) {
     cache: "no-store",
     headers: {
       ...(authorization && { authorization }),
+      ...(options.idempotencyKey && { "idempotency-key": options.idempotencyKey }),
       ...(body !== undefined && { "content-type": "application/json" }),
     },
     ...(body !== undefined && { body: JSON.stringify(body) }),
@@ -65,9 +69,17 @@ export async function request(path, options = {}) {
   return withinSession(body, options);
 }
 
-/** Sends a request that changes something, and then refreshes all views. */
+/**
+ * Sends a request that changes something, and then refreshes all views. It also takes the options
+ * of `withIdempotencyKey`.
+ */
 export function write(method, path, options = {}) {
-  return refreshAfter(request(path, { ...options, method, isWrite: true }));
+  const sendWith = (idempotencyKey) => {
+    return request(path, { ...options, method, idempotencyKey, isWrite: true });
+  };
+  if (!IDEMPOTENT_PATH.test(path)) return refreshAfter(sendWith(undefined));
+  const id = JSON.stringify([method, path, options.body]);
+  return refreshAfter(withIdempotencyKey(id, options, sendWith));
 }
 
 /** Refreshes all views when a write has ended. One that has failed may have been applied. */

@@ -19,7 +19,7 @@ const NO_LOST_EXPIRY = { hasLostExpiry: false, neverExpires: false };
 /**
  * A draft of an existing key. `revision` is the mod revision that saving may overwrite. `savedAt`
  * is the revision of the draft's last save, or null. `attempts` are the saves that are not
- * confirmed: see save.js.
+ * confirmed: see save.js. With `overwrites`, the next save may overwrite any revision.
  */
 export function draftOf({ key, value, revision, expiresAt }) {
   const expiry = { keepsExpiry: expiresAt !== null, ttl: "", ...NO_LOST_EXPIRY };
@@ -30,6 +30,7 @@ export function draftOf({ key, value, revision, expiresAt }) {
     revision,
     savedAt: null,
     attempts: [],
+    overwrites: false,
     ...editorContent(value),
     ...expiry,
   };
@@ -58,12 +59,13 @@ export function afterSave(draft, saved, revision) {
     revision,
     savedAt: revision,
     attempts: [],
+    overwrites: false,
     initial: { name, text, ...expiry, value: draftValue(saved) },
   };
 }
 
 /** Whether the user has chosen an expiry, or chosen to have none. */
-export function setsExpiry({ keepsExpiry, ttl, neverExpires, initial }) {
+function setsExpiry({ keepsExpiry, ttl, neverExpires, initial }) {
   return !keepsExpiry && (ttl.trim() !== "" || initial.keepsExpiry || neverExpires);
 }
 
@@ -72,12 +74,18 @@ export function setsExpiry({ keepsExpiry, ttl, neverExpires, initial }) {
  * It follows the expiry of that version, unless the user has chosen one.
  */
 export function afterConflict(draft, item) {
-  const based = { ...draft, revision: item?.revision ?? 0, attempts: [] };
-  if (setsExpiry(draft)) return based;
+  const based = { ...draft, revision: item?.revision ?? 0, attempts: [], overwrites: false };
+  // A new `initial` makes the next save a new write, and not the repeat of an unconfirmed one.
+  if (setsExpiry(draft)) return { ...based, initial: { ...draft.initial } };
   const keepsExpiry = item !== null && item.expiresAt !== null;
   const hasLostExpiry = item === null && (draft.keepsExpiry || draft.hasLostExpiry);
   const initial = { ...draft.initial, keepsExpiry };
   return { ...based, ttl: "", keepsExpiry, hasLostExpiry, neverExpires: false, initial };
+}
+
+/** As `afterConflict`, but the draft may also overwrite later versions. The conflict remains. */
+export function overwriting(draft, item) {
+  return { ...afterConflict(draft, item), revision: draft.revision, overwrites: true };
 }
 
 /** Converts a value to editor text. While `format` is null, it follows the key's syntax. */
@@ -118,6 +126,14 @@ export function convertFormat(draft, format) {
   return text === null ? null : { format, text };
 }
 
+/** Why the key's name cannot be saved, or null. */
+export function nameError({ key, name, initial }) {
+  if (key !== null) return null;
+  if (name === "") return "Enter a key.";
+  const isFolder = name === initial.name && name.endsWith("/");
+  return isFolder ? "Add the key's name after the folder." : null;
+}
+
 /** Why the draft cannot be converted to bytes, or null. */
 export function valueError({ format, text }) {
   if (format === "hex") {
@@ -143,5 +159,6 @@ export function ttlError({ keepsExpiry, ttl, hasLostExpiry, neverExpires }) {
 export function draftToChange(draft) {
   const seconds = draft.ttl.trim() === "" ? undefined : Number(draft.ttl);
   const ttl = draft.keepsExpiry ? "keep" : seconds;
-  return { key: draftKey(draft), revision: draft.revision, value: draftValue(draft), ttl };
+  const revision = draft.overwrites ? null : draft.revision;
+  return { key: draftKey(draft), revision, value: draftValue(draft), ttl };
 }

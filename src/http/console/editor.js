@@ -10,7 +10,8 @@ import {
   FORMATS,
   convertFormat,
   draftKey,
-  setsExpiry,
+  draftOf,
+  overwriting,
   ttlError,
   draftValue,
   valueError,
@@ -25,7 +26,7 @@ import { timeLeft, whenUnlocked } from "./components.js";
 import { Problem } from "./problem.js";
 import { withTime } from "./revision-times.js";
 import { discardDraft } from "./router.js";
-import { appliedAttempt, finishSave, save } from "./save.js";
+import { appliedAttempt, finishSave, repeatsAttempt, save } from "./save.js";
 import { change, state } from "./store.js";
 import { syntaxOfName, syntaxOfValue, useSyntax } from "./syntax.js";
 import { BODY_BYTES_MAX } from "./transactions.js";
@@ -57,8 +58,8 @@ export function Editor({ draft }) {
   const found = useItem(draft);
   const item = draft.key === null ? null : found;
   const editor = useRef(null);
-  const { name, text, ttl, keepsExpiry, revision } = draft;
-  const action = useAction([name, text, ttl, keepsExpiry, revision]);
+  const { name, text, ttl, keepsExpiry, revision, overwrites } = draft;
+  const action = useAction([name, text, ttl, keepsExpiry, revision, overwrites]);
   const isSaving = action.isBusy;
   const applied = isSaving ? null : appliedAttempt(draft, found);
   useLayoutEffect(() => {
@@ -67,9 +68,10 @@ export function Editor({ draft }) {
   const unreadable = useMemo(() => valueError(draft), [text, draft.format]);
   const syntax = useSyntax(draft, item, unreadable === null);
   const problem = unreadable ?? ttlError(draft);
-  const isChanged = item !== undefined && (item?.revision ?? 0) !== revision;
+  const isChanged = item !== undefined && (overwrites || (item?.revision ?? 0) !== revision);
   const isStale = isChanged && !isSaving && applied === null;
-  const isReady = problem === null && !isStale && !isSaving;
+  const isUndecided = isStale && !overwrites && !repeatsAttempt(draft);
+  const isReady = problem === null && !isUndecided && !isSaving;
   const run = (staysOpen) => action.run(() => save(draft, staysOpen));
   const submit = (event, staysOpen = false) => {
     event.preventDefault();
@@ -126,22 +128,47 @@ function expiryText({ expiresAt, lease }) {
   return `in ${timeLeft(expiresAt)}${lease === null ? "" : `, with lease ${lease}`}`;
 }
 
+/** What saving does to the expiry of `item`, which is another client's version, or null. */
+function expiryNote(draft, item) {
+  if (item === null) return null;
+  const next = draft.overwrites ? draft : afterConflict(draft, item);
+  if (item.expiresAt !== null) {
+    const fate = next.keepsExpiry ? "keeps" : "replaces";
+    return `It expires ${expiryText(item)}. Your draft ${fate} that expiry.`;
+  }
+  if (!draft.initial.keepsExpiry) return null;
+  const staysWithout = !next.keepsExpiry && next.ttl.trim() === "";
+  return `Its TTL or lease is gone${staysWithout ? ", so your draft will not expire" : ""}.`;
+}
+
 function Conflict({ draft, item, editor }) {
   const gone = draft.keepsExpiry ? "has expired or was deleted" : "was deleted";
   const what = item === null ? gone : `was changed at revision ${withTime(item.revision)}`;
-  const fate = setsExpiry(draft) ? "replaces" : "keeps";
-  const expiry =
-    item?.expiresAt && `It expires ${expiryText(item)}. Your draft ${fate} that expiry.`;
-  const accept = () => {
-    change({ draft: afterConflict(state.draft, item) });
+  const advice = repeatsAttempt(draft)
+    ? "Your last save may have been applied before that. Save again to find out."
+    : "Saving would overwrite that.";
+  const continueWith = (next) => {
+    change({ draft: next });
     editor.current?.focus();
   };
+  const takeTheirs = () => (item === null ? discardDraft() : continueWith(draftOf(item)));
+  const keepDraft = () => continueWith(afterConflict(state.draft, item));
+  const toggle = ({ target }) => {
+    update(target.checked ? overwriting(state.draft, item) : { overwrites: false });
+  };
   return html`
-    <div class="banner warning" role="alert">
+    <div class="banner warning conflict" role="alert">
       <span>
-        <b>This key ${what} while you were editing.</b> Saving would overwrite that. ${expiry}
+        <b>This key ${what} while you were editing.</b> ${advice} ${expiryNote(draft, item)}
       </span>
-      <button type="button" onClick=${accept}>Keep my draft</button>
+      <label class="check">
+        <input type="checkbox" checked=${draft.overwrites} onChange=${toggle} />
+        Overwrite the key, even if it changes again
+      </label>
+      <div class="actions">
+        <button type="button" onClick=${takeTheirs}>Use theirs</button>
+        <button type="button" onClick=${keepDraft}>Keep my draft</button>
+      </div>
     </div>
     <${Comparison} left=${item?.value ?? null} right=${draftValue(draft) ?? ""}
       titles=${["Current", "Your draft"]} />

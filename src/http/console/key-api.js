@@ -4,6 +4,7 @@
  */
 import { namePath, refreshAfter, request, write } from "./api.js";
 import { keyAfterFolder, decodeField, decodeName } from "./bytes.js";
+import { withIdempotencyKey } from "./idempotency.js";
 import { apiPath } from "./routes.js";
 import { state } from "./store.js";
 
@@ -101,9 +102,9 @@ export async function readKey(key, revision, signal) {
 }
 
 /** Sends a guarded transaction, and returns its response. */
-export async function transact(path, body) {
+export async function transact(path, body, idempotencyKey) {
   try {
-    return await request(path, { method: "POST", body, isWrite: true });
+    return await request(path, { method: "POST", body, idempotencyKey, isWrite: true });
   } catch (error) {
     if (error.code !== "PERMISSION_DENIED") throw error;
     // A node checks the guards first, and so names the permission to read. This transaction has no
@@ -114,15 +115,22 @@ export async function transact(path, body) {
   }
 }
 
-/** Runs a transaction from transactions.js. Returns its revision, or null if a guard failed. */
-export async function commit(body) {
-  const { succeeded, revision } = await refreshAfter(transact("/v1/txn", body));
+/**
+ * Runs a transaction from transactions.js. Returns its revision, or null if a guard failed. `scope`
+ * is that of `withIdempotencyKey`.
+ */
+export async function commit(body, scope) {
+  const options = { scope, isUnguarded: body.compare.length === 0 };
+  const written = withIdempotencyKey(JSON.stringify(body), options, (idempotencyKey) => {
+    return transact("/v1/txn", body, idempotencyKey);
+  });
+  const { succeeded, revision } = await refreshAfter(written);
   return succeeded ? revision : null;
 }
 
 /** Returns `{ deleted, revision }`. */
 export function deletePrefix(prefix) {
-  return write("DELETE", listPath(prefix, {}));
+  return write("DELETE", listPath(prefix, {}), { isUnguarded: true });
 }
 
 /** Returns the prefixes and keys that the user may read, and the number of readable ranges. */

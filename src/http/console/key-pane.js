@@ -95,17 +95,23 @@ function PastActions({ old, current }) {
 
 function askToDelete({ key, revision }) {
   const label = keyLabel(key);
-  openDialog({
+  let guard = { revision };
+  const dialog = openDialog({
     title: `Delete ${label}?`,
     text: lockNameOf(key) !== null && "This key belongs to a lock, whose owner is not notified.",
     fields: [{ name: "name", label: "Type the key to confirm", mustBe: label }],
     action: "Delete",
     isDanger: true,
     async run() {
-      const deletedAt = await commit(guardedTxn([{ key, revision, value: null }]));
-      if (deletedAt !== null) offerUndo(`Deleted ${label}`, deletedAt, { key });
-      else if ((await readKey(key, null)) === null) notify(`${label} is already deleted`);
-      else throw new Error("Another client has changed this key, so it was not deleted.");
+      const deletedAt = await commit(guardedTxn([{ key, ...guard, value: null }]));
+      if (deletedAt !== null) return offerUndo(`Deleted ${label}`, deletedAt, { key });
+      const current = await readKey(key, null);
+      if (current === null) return notify(`${label} is already deleted`);
+      // A key that is rewritten all the time would fail every guard on its mod revision.
+      guard = { createRevision: current.createRevision };
+      dialog.update({ action: "Delete anyway" });
+      const offer = "You can delete it anyway, whatever its value is by then.";
+      throw new Error(`Another client has changed this key, so it was not deleted. ${offer}`);
     },
   });
 }

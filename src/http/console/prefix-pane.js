@@ -126,14 +126,17 @@ function askToDelete(prefix, total) {
     fields: [{ name: "name", label: "Type the prefix to confirm", mustBe: label }],
     action: "Delete",
     isDanger: true,
-    async run(_, { signal }) {
+    async run(_, { signal, isRetry }) {
       const current = await countKeys({ prefix, revision: null });
       signal.throwIfAborted();
       // A prefix that grows all the time is refused only once.
       if (current > total && !isRecounted) {
         isRecounted = true;
         dialog.update({ text: textOf(current) });
-        throw new Error("Keys were added meanwhile. Nothing was deleted, so confirm again.");
+        const advice = isRetry
+          ? "Confirm again to delete them too, unless the last attempt was applied."
+          : "Nothing was deleted, so confirm again.";
+        throw new Error(`Keys were added meanwhile. ${advice}`);
       }
       const { deleted, revision } = await deletePrefix(prefix);
       const text = `Deleted ${plural(deleted, "key")}`;

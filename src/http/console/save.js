@@ -1,6 +1,6 @@
 /** Saves a draft unless its key has changed, and recognizes a save whose response was lost. */
 import { keyLabel } from "./bytes.js";
-import { afterSave, draftKey, draftToChange, isModified } from "./draft.js";
+import { afterSave, draftKey, draftToChange, isModified, nameError } from "./draft.js";
 import { commit, readKey } from "./key-api.js";
 import { navigateWithDraft } from "./router.js";
 import { keysHash } from "./routes.js";
@@ -20,16 +20,15 @@ function setAttempts(draft, attempts) {
 }
 
 export async function save(draft, staysOpen) {
-  if (draftKey(draft) === "") throw new Error("Enter a key.");
   const transaction = guardedTxn([draftToChange(draft)]);
-  const refusal = sizeError(transaction);
+  const refusal = nameError(draft) ?? sizeError(transaction);
   if (refusal !== null) throw new Error(refusal);
   const attempt = { draft, staysOpen, sentAt: Date.now() };
-  if (draft.savedAt === draft.revision && !isModified(draft)) {
+  if (draft.savedAt === draft.revision && !isModified(draft) && !draft.overwrites) {
     return finishSave(attempt, draft.revision);
   }
   setAttempts(draft, [...draft.attempts, attempt]);
-  const revision = await commit(transaction).catch((error) => {
+  const revision = await commit(transaction, draft.initial).catch((error) => {
     if (error.outcome !== "unknown") setAttempts(draft, draft.attempts);
     if (!isOpen(draft))
       notify(`Saving ${keyLabel(draftKey(draft))} failed: ${error.message}`, true);
@@ -50,12 +49,20 @@ async function afterRefusal(draft, staysOpen) {
   }
   // For an existing key, the editor shows the conflict once the key has been read again.
   if (draft.key === null) throw new Error("Not saved: this key already exists.");
+  setAttempts(draft, []);
   return notify("Not saved: another client has changed this key.", true);
 }
 
 /** The submitted draft, based on the applied attempt. Later typing has not been checked yet. */
 function afterSaveOf(draft, applied, item) {
   return { ...afterSave(draft, applied.draft, item.revision), initial: state.draft.initial };
+}
+
+/** Whether saving would repeat the last unconfirmed attempt, and so find out its result. */
+export function repeatsAttempt(draft) {
+  const sent = draft.attempts.at(-1)?.draft;
+  const fields = ["text", "format", "ttl", "keepsExpiry", "overwrites"];
+  return sent !== undefined && fields.every((field) => sent[field] === draft[field]);
 }
 
 /** The unconfirmed attempt that has written `item`, or null. */
