@@ -61,6 +61,11 @@ function ignoreSecondClick(event) {
   event.stopPropagation();
 }
 
+/** The same holds for an Enter key that repeats. */
+function ignoreHeldEnter(event) {
+  if (event.key === "Enter" && event.repeat) event.preventDefault();
+}
+
 export function Dialog() {
   return state.dialog && html`<${Form} key=${state.dialog.id} about=${state.dialog} />`;
 }
@@ -84,7 +89,7 @@ function Form({ about }) {
   const isReady = fields.every(({ name, mustBe }) => (mustBe ?? values[name]) === values[name]);
   const submit = (event) => {
     event.preventDefault();
-    if (!isReady) return;
+    if (!action || !isReady) return;
     const unseen = warnings.length === 0 ? (about.warn?.(values) ?? []) : [];
     if (unseen.length > 0) setWarnings(unseen);
     else void run(() => confirm(about, values, attempts));
@@ -92,7 +97,7 @@ function Form({ about }) {
   const label = warnings.length > 0 ? `${action} anyway` : action;
   return html`
     <dialog ref=${dialog} class=${isWide && "wide"} aria-label=${title} onClose=${onCancel}>
-      <form onSubmit=${submit}>
+      <form onSubmit=${submit} onKeyDown=${ignoreHeldEnter}>
         <h2>${title}</h2>
         ${text && html`<p class="lead">${text}</p>`}
         ${body}

@@ -1,13 +1,14 @@
 /** The list of API tokens, with dialogs to create and revoke them. */
 import { html } from "./html.js";
-import { basic, namePath, write } from "./api.js";
+import { basic } from "./api.js";
 import { nameLabel } from "./bytes.js";
 import { openDialog } from "./dialog.js";
 import { NONE, duration } from "./format.js";
 import { ListCard } from "./list-card.js";
 import { EditButton } from "./components.js";
+import { revokeToken, TokenCreation } from "./new-token.js";
 import { sessionCredentials } from "./session.js";
-import { notify } from "./store.js";
+import { notify, state } from "./store.js";
 
 const DAY_SECONDS = 86_400;
 const DAYS_MAX = 36_500;
@@ -37,14 +38,22 @@ export function Tokens({ auth, tokens, users }) {
   return html`<${ListCard} noun="token" columns=${COLUMNS} rows=${tokens} onCreate=${create} />`;
 }
 
+/** The console does not know the ID of a token that the user has pasted to sign in. */
+function warningsOfRevoke({ id, user }) {
+  if (isOwnToken(id)) return ["This is the token of your session, so you will be signed out."];
+  if (sessionCredentials()?.id !== null || user !== state.user) return [];
+  return ["You have signed in with a token. If it is this one, you will be signed out."];
+}
+
 function askToRevoke({ id, user }) {
   openDialog({
     title: `Revoke this token of ${nameLabel(user)}?`,
-    text: isOwnToken(id) ? "You will be signed out." : "Programs that use it will be refused.",
+    text: "Programs that use it will be refused.",
     action: "Revoke",
     isDanger: true,
-    async run() {
-      await write("DELETE", namePath("tokens", id));
+    warn: () => warningsOfRevoke({ id, user }),
+    async run(_, { isRetry }) {
+      await revokeToken(id, isRetry);
       notify("Revoked the token");
     },
   });
@@ -54,6 +63,7 @@ function askToCreate(auth, users) {
   // A token cannot create other tokens, and the console's session is one.
   const needsPassword = auth.enabled && sessionCredentials() !== null;
   const password = { type: "password", autocomplete: "current-password", isRequired: true };
+  const creation = new TokenCreation();
   openDialog({
     title: "New token",
     fields: [
@@ -63,12 +73,13 @@ function askToCreate(auth, users) {
       ...(needsPassword ? [{ ...password, name: "password", label: "Your password" }] : []),
     ],
     action: "Create",
-    async run({ user, purpose, days, password: given }) {
+    onCancel: () => void creation.cancel(),
+    async run({ user, purpose, days, password: given }, { signal }) {
       const isValid = Number(days) > 0 && Number(days) <= DAYS_MAX;
       if (!isValid) throw new Error("Enter a positive number of days, up to a hundred years.");
       const body = { user, purpose, ttl: Number(days) * DAY_SECONDS };
       const authorization = needsPassword ? basic(auth.user, given) : undefined;
-      const { token } = await write("POST", "/v1/tokens", { body, authorization });
+      const token = await creation.create(body, { authorization, signal });
       openDialog({
         title: "Token created",
         text: "Copy it now. It cannot be shown again.",
