@@ -1,7 +1,7 @@
 /**
  * Sends the transaction of some steps, and finds out what happened if its outcome is unknown.
  *
- * A long transaction has no idempotency key, and the console never sends one. But the transaction
+ * A long transaction has no idempotency key, and neither has a console's undo. But the transaction
  * has a condition on each key that it writes, so a second copy fails once the first is applied. If
  * a copy was applied, the history has a revision that has made exactly these changes.
  */
