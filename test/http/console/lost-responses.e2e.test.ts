@@ -25,11 +25,15 @@ describe.skipIf(browserPath === null)("the console after a lost response", () =>
     await ui.shows(/may or may not|was not confirmed/, within);
   }
 
+  /** The console repeats some writes only for a limited time, which a busy machine can exceed. */
+  const stopClock = ({ page }: ConsolePage) => page.clock.setFixedTime(Date.now());
+
   async function askToDeleteAll(prefix: string) {
     for (const name of "abc") await put(prefix + name, "v");
     const ui = await open(`#/keys?prefix=${prefix}`);
     await ui.click("Delete all…");
     await ui.fill("Type the prefix to confirm", prefix);
+    await stopClock(ui);
     return ui;
   }
 
@@ -63,7 +67,7 @@ describe.skipIf(browserPath === null)("the console after a lost response", () =>
     const ui = await askToDeleteAll("late/");
     await ui.loseResponse(PREFIX_DELETE);
     await submitUnconfirmed(ui, "Delete");
-    await ui.page.clock.setSystemTime(Date.now() + 600_000);
+    await ui.page.clock.setFixedTime(Date.now() + 600_000);
     await ui.click("Delete", "dialog");
     await ui.shows("can no longer be repeated safely", "dialog");
     expect(ui.requests.filter((url) => PREFIX_DELETE.test(url))).toHaveLength(1);
@@ -125,6 +129,7 @@ describe.skipIf(browserPath === null)("the console after a lost response", () =>
         await put(key, "theirs");
         await route.abort();
       };
+      await stopClock(ui);
       await ui.page.route(TXN, replaceAndLose, { times: 1 });
       await submitUnconfirmed(ui, "Save", ".editor");
       await ui.shows("Save again to find out", ".editor .banner");
