@@ -62,6 +62,11 @@ function askToRevoke({ id, user }) {
 function askToCreate(auth, users) {
   // A token cannot create other tokens, and the console's session is one.
   const needsPassword = auth.enabled && sessionCredentials() !== null;
+  if (needsPassword && users.find(({ name }) => name === auth.user)?.password === false) {
+    const remedy = "Ask an administrator for a token or a password, or use a client certificate.";
+    const text = `A token cannot create other tokens, and you have no password. ${remedy}`;
+    return void openDialog({ title: "New token", text, cancel: "Close" });
+  }
   const password = { type: "password", autocomplete: "current-password", isRequired: true };
   const creation = new TokenCreation();
   openDialog({

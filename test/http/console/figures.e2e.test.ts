@@ -135,6 +135,10 @@ describe.skipIf(browserPath === null)("the console", () => {
     await ui.fill("Token", token);
     await ui.click("Sign in");
     await ui.page.getByRole("switch").click();
+    await ui.click("New token");
+    await ui.shows("you have no password", "dialog");
+    expect(await ui.page.locator("dialog input").count()).toBe(0);
+    await ui.click("Close", "dialog");
     await ui.click("Edit", "tr:has(th:text-is('ann'))");
     await ui.shows("This user has no password", "dialog");
     await ui.page.getByRole("checkbox", { name: "root" }).uncheck();
