@@ -3,7 +3,6 @@
  * because a program would take a missing value for a missing key.
  */
 import { QuorateError } from "./error.ts";
-import type { EntryJson, MetadataJson } from "./values.ts";
 
 /** The fields of a write's response that say what was applied. */
 interface WriteJson {
@@ -13,11 +12,7 @@ interface WriteJson {
   readonly values_omitted?: boolean;
 }
 
-export interface PutJson extends MetadataJson {
-  readonly prev?: EntryJson | null;
-}
-
-export function valuesOmittedError(response: WriteJson): QuorateError {
+function valuesOmittedError(response: WriteJson): QuorateError {
   const { revision = response.mod_revision, succeeded } = response;
   const message = "the write was applied, but the values that it read are no longer available";
   return new QuorateError(message, {
@@ -33,9 +28,4 @@ export function valuesOmittedError(response: WriteJson): QuorateError {
 export function throwIfValuesOmitted(body: unknown): void {
   const response = body as WriteJson | null;
   if (response?.values_omitted === true) throw valuesOmittedError(response);
-}
-
-/** Whether a put has replaced a value that its result does not have. */
-export function lacksPrevious({ version, prev = null }: PutJson): boolean {
-  return version > 1 && prev === null;
 }

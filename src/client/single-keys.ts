@@ -13,7 +13,6 @@ import { inLane, type InternalCallOptions } from "./call.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError, withMessage } from "./error.ts";
 import { OPTIONS } from "./known-fields.ts";
-import { lacksPrevious, type PutJson, valuesOmittedError } from "./omitted-values.ts";
 import {
   valueToBytes,
   type Entry,
@@ -27,6 +26,7 @@ import {
   keyPath,
   buildQueryString,
   timeToString,
+  type PutJson,
   type Value,
 } from "./values.ts";
 
@@ -198,7 +198,6 @@ export async function putKey(
     body: valueToBytes(value),
   } as const;
   const body = await caller.call<PutJson>(call, options).catch(nameConflict(key));
-  if (prev === true && lacksPrevious(body)) throw valuesOmittedError(body);
   const metadata = metadataFromJson(body);
   return {
     created: metadata.version === 1,

@@ -14,7 +14,6 @@ import {
 import type { Caller, CallOptions } from "./caller.ts";
 import { type ExpiryJson, expiryOfEntry, isEntry, readRemainingTtl } from "./entry-expiry.ts";
 import { TXN_FIELDS } from "./known-fields.ts";
-import { lacksPrevious, type PutJson, valuesOmittedError } from "./omitted-values.ts";
 import { expiryFieldsOf, incrementFieldsOf, type LifeOptions } from "./single-keys.ts";
 import { txnKindOf } from "./txn-limits.ts";
 import {
@@ -29,6 +28,7 @@ import {
   type Metadata,
   type MetadataJson,
   metadataFromJson,
+  type PutJson,
   type Value,
   valueToJson,
 } from "./values.ts";
@@ -126,15 +126,6 @@ export interface TxnResult {
   readonly results: OperationResult[];
 }
 
-/** The fields of an operation in JSON that decide which values its result has. */
-interface OperationJson {
-  readonly put?: { readonly prev?: boolean | undefined };
-  readonly get?: { readonly count_only?: boolean };
-  readonly delete?: { readonly prev?: boolean | undefined };
-  readonly delete_prefix?: { readonly prefix: string; readonly prev?: boolean | undefined };
-  readonly increment?: object;
-}
-
 type ResultJson =
   | { readonly put: PutJson }
   | {
@@ -177,12 +168,7 @@ export async function runTxn(caller: Caller, txn: Txn, options: CallOptions): Pr
     await Promise.all(unknownTtls.map((put) => readRemainingTtl(caller, put, options)));
   }
   const call = { kind: txnKindOf(json), method: "POST", path: "/v1/txn", json } as const;
-  const response = await caller.call<TxnResultJson>(call, options);
-  const { succeeded, revision, results } = response;
-  const operations = succeeded ? json.success : json.failure;
-  if (results.some((result, at) => lacksValues(result, operations[at]))) {
-    throw valuesOmittedError(response);
-  }
+  const { succeeded, revision, results } = await caller.call<TxnResultJson>(call, options);
   return { succeeded, revision, results: results.map(resultOf) };
 }
 
@@ -206,11 +192,7 @@ function compareJson(name: string, compare: Compare): object {
 }
 
 /** Adds a put to `unknownTtls` if its remaining TTL must be read before it is sent. */
-function operationJson(
-  name: string,
-  operation: Operation,
-  unknownTtls: ExpiryJson[],
-): OperationJson {
+function operationJson(name: string, operation: Operation, unknownTtls: ExpiryJson[]): object {
   validateObject(name, operation, TXN_FIELDS.operation);
   const kind = onlyFieldOf("an operation", operation, OPERATIONS);
   validateObject(kind, operation[kind] as object, TXN_FIELDS[kind]);
@@ -273,20 +255,6 @@ function prev(operation: { readonly previous?: boolean }): {
   // In the event of a put, `previous` is the earlier entry, and not a request for it.
   if ("type" in operation && typeof operation.previous === "object") return { prev: undefined };
   return { prev: optional(validateBoolean, "previous", operation.previous) };
-}
-
-/** Whether the counts of a result show that it lacks values that the operation has requested. */
-function lacksValues(result: ResultJson, operation: OperationJson = {}): boolean {
-  if ("put" in result) return operation.put?.prev === true && lacksPrevious(result.put);
-  if ("get" in result) {
-    const { items, count } = result.get;
-    return operation.get?.count_only !== true && count > 0 && items.length === 0;
-  }
-  if ("delete" in result) {
-    const { deleted, prev = [] } = result.delete;
-    return (operation.delete ?? operation.delete_prefix)?.prev === true && prev.length < deleted;
-  }
-  return false;
 }
 
 function resultOf(result: ResultJson): OperationResult {

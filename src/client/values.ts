@@ -55,6 +55,10 @@ export interface EntryJson extends KeyJson, MetadataJson {
   readonly ttl_ms?: number;
 }
 
+export interface PutJson extends MetadataJson {
+  readonly prev?: EntryJson | null;
+}
+
 type Writable<Fields> = { -readonly [Name in keyof Fields]: Fields[Name] };
 
 /** The `bytes` of every entry that was listed without its value. */

@@ -46,13 +46,8 @@ const OMITTING = Object.entries({
   "a get after a failed comparison": txnOf(GET, NO_ITEMS, false),
 });
 
-test.for(
-  OMITTING.flatMap(([name, row]) => [
-    { name, ...row, flag: { values_omitted: true } },
-    { name, ...row, flag: {} },
-  ]),
-)("$name without its values rejects as applied: $flag", async (row) => {
-  const { client, requests } = await replaying({ ...row.replay, ...row.flag });
+test.for(OMITTING)("%s without its values rejects as applied", async ([, row]) => {
+  const { client, requests } = await replaying({ ...row.replay, values_omitted: true });
   const error = await failureOf(row.write(client));
   expect(error).toMatchObject({ code: "VALUES_OMITTED", outcome: "applied", retryable: false });
   expect(error.details).toEqual(row.details);
