@@ -2,6 +2,7 @@
 import about from "../../package.json" with { type: "json" };
 import type { Caller } from "../client/caller.ts";
 import type { NodeStatus } from "../client/status.ts";
+import { isOlderVersion } from "../lib/version.ts";
 import { type CommandError, EXIT } from "./exit.ts";
 
 const STATUS = { kind: "read", method: "GET", path: "/v1/status" } as const;
@@ -12,9 +13,8 @@ const NOT_KNOWN =
 /** Names the node and its release if that precedes this one. Null if the node does not tell. */
 async function olderNode(caller: Caller): Promise<string | null> {
   const node = await caller.call<Partial<NodeStatus>>(STATUS).catch(() => null);
-  const sortable = (text: string) => text.replace(/\d+/g, (number) => number.padStart(8, "0"));
   const { name, version = about.version } = node ?? {};
-  return sortable(version) < sortable(about.version) ? `${name} runs Quorate ${version}` : null;
+  return isOlderVersion(version, about.version) ? `${name} runs Quorate ${version}` : null;
 }
 
 /** Extends the message of an error that an older node has returned for an unknown request. */

@@ -130,7 +130,6 @@ function createService(
     store,
     leaders,
     calls: transport.calls,
-    isCurrentRelease: (id) => transport.isCurrentRelease(id),
     ...sharedWithService(context),
     scrubStatus: () => opened.scrub.counters(),
     ...serviceOptions(config, parts, context),

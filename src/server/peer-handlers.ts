@@ -54,11 +54,6 @@ export function peerHandlers(parts: NodeComponents, target: PeerTarget): PeerHan
     // A node that is still starting knows no leader, and so refuses these.
     renew: (_sender, renewals) => service.renewer.accept(renewals),
 
-    async relayRenewals(_sender, renewals) {
-      if (!target.isRunning()) return renewals.map(() => null);
-      return service.renewer.acceptRelayed(renewals);
-    },
-
     lateWrites: ({ from }, forwardsSlowly) => service.placement.onLateWrites(from, forwardsSlowly),
 
     commitIndex: () => node.status().committed,

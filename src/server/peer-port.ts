@@ -3,7 +3,6 @@ import { createPeerAdmission } from "../service/cluster/admission.ts";
 import { withFlagsOf } from "./config/etcd/translate.ts";
 import { clusterMismatchMessage } from "../service/cluster/cluster-mismatch.ts";
 import { PeerVerifier } from "../service/cluster/peer-verifier.ts";
-import { ReleaseCheck } from "../service/cluster/release-check.ts";
 import { provesRollback } from "../service/cluster/rollback-detection.ts";
 import { FORMAT } from "../core/kv/format.ts";
 import { memberOf } from "../core/raft/membership.ts";
@@ -120,20 +119,15 @@ function peerServer(parts: NodeComponents, context: Context, activation: Activat
 
 type AdmissionParts = Pick<
   PeerTarget & Activation & Context,
-  "proofs" | "isInUse" | "isRunning" | "onRollbackDetected" | "log"
+  "proofs" | "isInUse" | "onRollbackDetected" | "log"
 >;
 
 function admissionOf(
-  { self, peerRegistry, peers, service, store, transport, opened: { node } }: NodeComponents,
-  { proofs, isInUse, isRunning, onRollbackDetected, log }: AdmissionParts,
+  { self, peerRegistry, peers, service, store, opened: { node } }: NodeComponents,
+  { proofs, isInUse, onRollbackDetected, log }: AdmissionParts,
 ): Admission {
   const onOutdated = throttled(({ from }: Sender) => {
     log.error(`refused: ${from} runs an older version that cannot read this data: upgrade it`);
-  });
-  const releases = new ReleaseCheck({
-    guard: store.guard,
-    // A node opens no stream until it is confirmed that it may take part in the cluster.
-    probe: async (peer) => (isRunning() ? transport.probeRelease(peer) : null),
   });
   return createPeerAdmission({
     node,
@@ -142,13 +136,10 @@ function admissionOf(
     recordAddress: (sender) => peers.recordAddress(sender),
     recordRequest: (sender) => peers.recordRequest(sender),
     isInUse,
-    checkVersion(sender) {
-      const release = releases.releaseOf(sender);
-      if (release === null) return "later";
-      if (release === "older") return "old release";
-      if ((sender.format ?? FORMAT) >= store.format) return "yes";
-      onOutdated(sender);
-      return "old format";
+    canReadData(sender) {
+      const canRead = (sender.format ?? FORMAT) >= store.format;
+      if (!canRead) onOutdated(sender);
+      return canRead;
     },
     isOwnStateCorrupt(sender) {
       const isRolledBack = provesRollback(sender, self, node.currentMembers());

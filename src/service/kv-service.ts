@@ -91,8 +91,6 @@ export interface KvServiceDeps extends Addresses, Pick<MemberSettingsDeps, "shar
   readonly signedTokens: SignedTokens | null;
   /** Returns the newest format that a member can read, or null if it has never responded. */
   readonly formatOf: (id: NodeId) => number | null;
-  /** False if the member runs the previous release, or has not responded yet. */
-  readonly isCurrentRelease: (id: NodeId) => boolean;
   /** The ids that this node stores if it leads a new cluster. */
   readonly clusterIds?: ClusterIds;
   /** Returns the wall-clock time in Unix milliseconds. If omitted, revisions have no times. */

@@ -1,18 +1,18 @@
 /**
- * Which releases may share a cluster. All nodes run this release, and proxies remove the headers
- * that an earlier release lacks.
+ * Which releases may share a cluster. All nodes run this release, and proxies change the header
+ * that names the release.
  */
 import { expect, test } from "vitest";
 import { call, keyUrl } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
-import { HIDDEN_HEADERS, withoutHeaders } from "../support/release-headers.ts";
+import { withRelease } from "../support/release-headers.ts";
 import { callWithRetry } from "../support/retry.ts";
 import { until } from "../support/until.ts";
 
-const ADVICE = "upgrade all nodes to 0.12.0 first, or stop all nodes";
+const ADVICE = "upgrade all nodes to 0.13.0 first, or stop all nodes";
 
 /** Makes `observers` see `shown` as nodes of this release, on connections that open from now on. */
-function showAs(release, shown: readonly Member[], observers: readonly Member[]): void {
+function showAs(version, shown: readonly Member[], observers: readonly Member[]): void {
   for (const [targets, senders, side] of [
     [shown, observers, "response"],
     [observers, shown, "request"],
@@ -20,7 +20,7 @@ function showAs(release, shown: readonly Member[], observers: readonly Member[])
     for (const { proxy } of targets) {
       proxy.rewriteWith((chunk, from, actual) => {
         const applies = actual === side && senders.some(({ name }) => name === from);
-        return applies ? withoutHeaders(chunk, HIDDEN_HEADERS[release]) : chunk;
+        return applies ? withRelease(chunk, version) : chunk;
       });
     }
   }
@@ -48,7 +48,7 @@ test.each([
   expect(await write(leader, "missed")).toBe(201);
   const { term } = await leader.status();
 
-  showAs("older", old, current);
+  showAs(null, old, current);
   odd.start();
   for (const member of [odd, leader])
     await until(`${member.name} says what to do`, () => adviceIn(member).length > 0);
@@ -64,7 +64,7 @@ test.each([
   expect(await leader.status()).toMatchObject({ term, role: "leader" });
 
   // The old nodes restart with the previous release, which may share the cluster.
-  showAs("previous", old, current);
+  showAs("0.13.0", old, current);
   for (const member of old) {
     await member.stop();
     member.start();

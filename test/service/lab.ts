@@ -78,8 +78,6 @@ export interface LabOptions {
   readonly segmentBytes?: number;
   /** Leaves the cluster in format 1, as a leader of 0.12.0 does while a member is down. */
   readonly keepsOldFormat?: boolean;
-  /** Each node treats the others as nodes of the previous release. */
-  readonly isMixed?: boolean;
   /** Each node's capacity. Unlimited by default. */
   readonly capacityOf?: (id: NodeId) => Quota;
 }
@@ -236,7 +234,6 @@ export class Lab {
       capacity,
       sharedSettings: () => sharedSettingsFor(capacity().bytes),
       formatOf: () => FORMAT,
-      isCurrentRelease: () => !this.#options.isMixed,
       node,
       store,
       calls,
@@ -343,12 +340,6 @@ export class Lab {
         ask(
           { type: "renew", to, proposals: 0 },
           () => this.get(to).service.renewer.accept(throughWire(renewals)),
-          () => Promise.resolve(),
-        ),
-      relayRenewals: (to: NodeId, renewals) =>
-        ask(
-          { type: "renew", to, proposals: 0 },
-          () => this.get(to).service.renewer.acceptRelayed(renewals),
           () => Promise.resolve(),
         ),
       traffic: (to: NodeId, by: "prefix" | "client") =>

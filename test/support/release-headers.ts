@@ -1,15 +1,11 @@
 /** Makes the traffic of a real node look like that of another release. */
 
-/** The headers that each release lacks. */
-export const HIDDEN_HEADERS = {
-  current: [],
-  previous: ["quorate-release"],
-  older: ["quorate-release", "quorate-write-queue", "quorate-lease-promise"],
-};
-
-/** Removes these headers from a chunk that has the whole head of a request or response. */
-export function withoutHeaders(chunk: Buffer, names: readonly string[]): Buffer {
-  let text = chunk.toString("latin1");
-  for (const name of names) text = text.replace(new RegExp(`\r\n${name}: [^\r]*`), "");
+/**
+ * Replaces the version in a chunk that has the whole head of a request or response. Null removes
+ * the header, which no release before 0.13.0 sends.
+ */
+export function withRelease(chunk: Buffer, version: string | null): Buffer {
+  const line = version === null ? "" : `\r\nquorate-release: ${version}`;
+  const text = chunk.toString("latin1").replace(/\r\nquorate-release: [^\r]*/, line);
   return Buffer.from(text, "latin1");
 }

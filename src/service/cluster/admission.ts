@@ -5,7 +5,7 @@ import type { RaftNode } from "../../core/driver/node.ts";
 import { memberOf } from "../../core/raft/membership.ts";
 import { wasRemoved } from "../../core/raft/reconfigure.ts";
 import { asIndex } from "../../core/raft/types.ts";
-import type { Admission, Sender, VersionVerdict } from "../../net/peer/wire/identity.ts";
+import type { Admission, Sender } from "../../net/peer/wire/identity.ts";
 
 export interface AdmissionDeps {
   readonly node: Pick<RaftNode<unknown>, "currentMembers" | "committedMembers">;
@@ -20,8 +20,8 @@ export interface AdmissionDeps {
   isInUse(sender: Sender): boolean;
   /** Whether this node's own state is known to be corrupt, or the sender proves that it is. */
   isOwnStateCorrupt(sender: Sender): boolean;
-  /** Checks the sender's release and format. If omitted, all are admitted. */
-  checkVersion?(sender: Sender): VersionVerdict;
+  /** Whether the sender can read the cluster's format. If omitted, all senders can. */
+  canReadData?(sender: Sender): boolean;
 }
 
 export function createPeerAdmission(deps: AdmissionDeps): Admission {
@@ -39,8 +39,7 @@ export function createPeerAdmission(deps: AdmissionDeps): Admission {
       if (hasLostData && deps.isInUse(sender)) return "in use";
       if (known === "no" || known === "older") return known;
       deps.recordAddress(sender);
-      const version = deps.checkVersion?.(sender) ?? "yes";
-      if (version !== "yes") return version;
+      if (deps.canReadData?.(sender) === false) return "old format";
       if (known === "yes") deps.recordRequest(sender);
       return known;
     },

@@ -1,4 +1,4 @@
-/** Checks a renewal against this node's state, and writes it to the log. */
+/** Checks a renewal against the leader's state, and writes it to the log. */
 import type { RaftNode } from "../../core/driver/node.ts";
 import { leaseKeyRequirements } from "../../core/kv/auth/authorize.ts";
 import type { KvStore } from "../../core/kv/store.ts";
@@ -11,7 +11,6 @@ import type { Call } from "../../net/request/call.ts";
 import { asServiceError } from "../../net/request/errors.ts";
 import type { Actor, Permissions } from "../auth/permissions.ts";
 import type { LeaderWatch } from "../cluster/leader-watch.ts";
-import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import type { Traffic } from "../cluster/traffic.ts";
 import type { Renewals } from "../leases.ts";
 import type { TermLimit } from "../writes.ts";
@@ -25,7 +24,6 @@ export interface LocalRenewalsDeps {
   readonly clock: Clock;
   readonly timeouts: Pick<Timeouts, "silenceMs">;
   readonly leaders: LeaderWatch;
-  readonly readBarrier: Pick<ReadBarrier, "waitForReadIndex">;
   readonly permissions: Pick<Permissions, "authorize">;
   readonly traffic: Pick<Traffic, "onWrite">;
   readonly renewals: Pick<Renewals, "renew">;
@@ -48,7 +46,7 @@ export class LocalRenewals {
   /** Renews only in the term of the request, because its sender repeats it in the next term. */
   async renew(renewal: Renewal, deadline: Millis): Promise<RenewalReply> {
     try {
-      const isReady = this.#isCheckedAtApply(renewal) || (await this.#catchUp(deadline));
+      const isReady = this.#isCheckedAtApply(renewal) || (await this.#catchUp());
       return isReady ? await this.#writeInOrder(renewal, deadline) : AGAIN;
     } catch (error) {
       const { code, message, retryable, outcome } = asServiceError(error);
@@ -64,17 +62,12 @@ export class LocalRenewals {
    * needs no read index, which would wait behind a large write on a full link.
    */
   #isCheckedAtApply({ target, author, client }: Renewal): boolean {
-    const { leaders, isLockRenewable } = this.#deps;
-    if (target.type !== "lock" || leaders.leader !== leaders.self) return false;
-    return isLockRenewable(target, { author, client });
+    return target.type === "lock" && this.#deps.isLockRenewable(target, { author, client });
   }
 
   /** Resolves to false if this node loses its leadership first. */
-  #catchUp(deadline: Millis): Promise<boolean> {
-    const { leaders, node, readBarrier } = this.#deps;
-    // A follower renews by itself only beside the previous release.
-    if (leaders.leader !== leaders.self)
-      return readBarrier.waitForReadIndex(deadline).then(() => true);
+  #catchUp(): Promise<boolean> {
+    const { node } = this.#deps;
     return new Promise((resolve) => {
       node.readIndex((index) => {
         if (index === null) resolve(false);

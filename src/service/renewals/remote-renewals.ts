@@ -6,13 +6,11 @@ import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts"
 import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
 import type { Renewal, RenewalReply } from "../../net/peer/wire/renewal-schemas.ts";
 import { LeaderCalls, type LeaderCallsDeps } from "../cluster/leader-calls.ts";
-import { AGAIN, type LocalRenewals } from "./local-renewals.ts";
-import { relayIfSlow, toRelayedRenewal, withoutResult } from "./previous-release.ts";
+import { AGAIN } from "./local-renewals.ts";
 
 export interface RemoteRenewalsDeps extends Omit<LeaderCallsDeps, "calls"> {
-  readonly calls: Pick<PeerCalls, "renew" | "relayRenewals">;
-  readonly timeouts: Pick<Timeouts, "peerMs" | "requestMs" | "silenceMs">;
-  readonly isCurrentRelease: (id: NodeId) => boolean;
+  readonly calls: Pick<PeerCalls, "renew">;
+  readonly timeouts: Pick<Timeouts, "silenceMs">;
 }
 
 /** After a PeerCallError with `sent`, the leader may have applied the renewal. */
@@ -31,12 +29,10 @@ const CALLS_MAX = 256;
 
 export class RemoteRenewals {
   readonly #deps: RemoteRenewalsDeps;
-  readonly #local: LocalRenewals;
   readonly #calls: LeaderCalls<Pending, RemoteReply>;
 
-  constructor(deps: RemoteRenewalsDeps, local: LocalRenewals) {
+  constructor(deps: RemoteRenewalsDeps) {
     this.#deps = deps;
-    this.#local = local;
     this.#calls = new LeaderCalls<Pending, RemoteReply>(deps, {
       callsMax: CALLS_MAX,
       immediateCalls: 1,
@@ -46,33 +42,17 @@ export class RemoteRenewals {
       notLeader: AGAIN,
       call: async (leader, batch) => {
         const reply = await this.#call(leader, batch).catch(asCallError);
-        if (reply instanceof PeerCallError) return batch.map(() => reply);
-        return reply.map((each) => each ?? withoutResult(leader));
+        return reply instanceof PeerCallError ? batch.map(() => reply) : reply;
       },
     });
   }
 
   renew(renewal: Renewal, deadline: Millis): Promise<RemoteReply> {
-    const { leaders, isCurrentRelease } = this.#deps;
-    const leader = leaders.leader ?? leaders.self;
-    if (isCurrentRelease(leader))
-      return new Promise((resolve) => this.#calls.submit({ renewal, deadline }, resolve));
-    const written = this.#local.renew(renewal, deadline);
-    // The previous release would take a renewal by this node for one by an anonymous client.
-    if (renewal.author === "node") return written;
-    return relayIfSlow(this.#deps, {
-      leader,
-      written,
-      relay: (done) => this.#calls.submit({ renewal, deadline }, done),
-    });
+    return new Promise((resolve) => this.#calls.submit({ renewal, deadline }, resolve));
   }
 
-  #call(leader: NodeId, batch: readonly Pending[]): Promise<readonly (RenewalReply | null)[]> {
-    const { calls, clock, timeouts, isCurrentRelease } = this.#deps;
-    if (!isCurrentRelease(leader)) {
-      const relayed = batch.map(({ renewal }) => toRelayedRenewal(renewal));
-      return calls.relayRenewals(leader, relayed, timeouts.requestMs);
-    }
+  #call(leader: NodeId, batch: readonly Pending[]): Promise<readonly RenewalReply[]> {
+    const { calls, clock, timeouts } = this.#deps;
     const now = clock.now();
     const requests = batch.map(({ renewal, deadline }) => {
       return { ...renewal, timeoutMs: Math.max(0, Math.floor(deadline - now)) };

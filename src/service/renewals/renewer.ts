@@ -8,10 +8,8 @@ import type { Lease } from "../../core/kv/leases.ts";
 import type { LeaseId } from "../../core/kv/mvcc/version.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import type { Millis } from "../../lib/clock.ts";
-import type { Timeouts } from "../../lib/timeouts.ts";
 import { PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import type {
-  RelayedRenewal,
   Renewal,
   RenewalReply,
   RenewalRequest,
@@ -24,14 +22,12 @@ import type { Permissions } from "../auth/permissions.ts";
 import { LeaderRequest } from "../cluster/leader-request.ts";
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import { AGAIN, LocalRenewals, type LocalRenewalsDeps } from "./local-renewals.ts";
-import { acceptRelayedRenewal } from "./previous-release.ts";
 import { type RemoteReply, RemoteRenewals, type RemoteRenewalsDeps } from "./remote-renewals.ts";
 import { RenewalTurns } from "./renewal-turns.ts";
 
 export interface RenewerDeps extends LocalRenewalsDeps, RemoteRenewalsDeps {
   readonly permissions: Pick<Permissions, "authorize" | "currentUserOf">;
-  readonly readBarrier: Pick<ReadBarrier, "checkForwarding" | "waitForReadIndex">;
-  readonly timeouts: Pick<Timeouts, "peerMs" | "requestMs" | "silenceMs">;
+  readonly readBarrier: Pick<ReadBarrier, "checkForwarding">;
 }
 
 type RenewedOf<Target extends RenewalTarget> = Extract<Renewed, Pick<Target, "type">>;
@@ -46,7 +42,7 @@ export class Renewer {
   constructor(deps: RenewerDeps) {
     this.#deps = deps;
     this.#local = new LocalRenewals(deps);
-    this.#remote = new RemoteRenewals(deps, this.#local);
+    this.#remote = new RemoteRenewals(deps);
   }
 
   /** Resolves to null if the lease does not exist. */
@@ -78,13 +74,6 @@ export class Renewer {
       return reply instanceof PeerCallError ? AGAIN : reply;
     };
     return Promise.all(requests.map(renew));
-  }
-
-  /** Serves the call of a member of the previous release. */
-  acceptRelayed(renewals: readonly RelayedRenewal[]): Promise<readonly (Renewed | null)[]> {
-    const { clock, leaders, timeouts } = this.#deps;
-    const at = { term: leaders.now.term, deadline: (clock.now() + timeouts.requestMs) as Millis };
-    return Promise.all(renewals.map((renewal) => acceptRelayedRenewal(this.#local, renewal, at)));
   }
 
   /** Asks each new leader, until one has a result. */

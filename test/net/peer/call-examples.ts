@@ -170,23 +170,4 @@ export const CALL_EXAMPLES = {
       [{ type: "ended" }, { type: "again" }, { type: "otherTtl", modRevision: large }],
     ],
   },
-  relayRenewals: {
-    request: [
-      [
-        { author: null, client: "", target: { type: "lease", id: "18446744073709551615" } },
-        {
-          author: { user: "caf\xc3\xa9", authRevision: 3, token: "\x00\xff" },
-          client: "127.0.0.1",
-          target: { type: "lock", name: "é/1", token: large, ttlMs: 15_000 },
-        },
-      ],
-    ],
-    reply: [
-      [
-        { type: "lease", ttlMs: 10_000, deadline: large, isTtlLease: false },
-        { type: "lock", key: "locks/a/\xff", owner: "é" },
-      ],
-      [null, null],
-    ],
-  },
 };

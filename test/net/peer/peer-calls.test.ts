@@ -2,7 +2,6 @@
 import { describe, expect, test } from "vitest";
 import { MalformedError } from "../../../src/lib/bytes.ts";
 import { MEMBERS_MAX } from "../../../src/core/raft/membership.ts";
-import { forPreviousRelease } from "../../../src/net/peer/wire/codec.ts";
 import { type Packable, encodeWithChecksum } from "../../../src/net/peer/wire/msgpack.ts";
 import { ALL_CALLS, PEER_CALLS } from "../../../src/net/peer/wire/peer-calls.ts";
 import { FORWARD_COUNT_MAX } from "../../../src/net/peer/wire/protocol.ts";
@@ -25,18 +24,6 @@ describe.each(ALL_CALLS)("the %s call", (name, call) => {
     expect(CALL_EXAMPLES[name][part].map(encode).map(hex)).toEqual(recorded);
     expect(recorded.map(read)).toStrictEqual(CALL_EXAMPLES[name][part]);
   });
-});
-
-test("messages of the previous release are read, and it gets no field that it would reject", () => {
-  const { decode, encode } = PEER_CALLS.messages.request;
-  const [resigned, congested] = [
-    [14, 7, ["n1"], 0, 1_000],
-    [8, 7, 1, true, [500, 490]],
-  ];
-  const [response, ...others] = decode(encodeWithChecksum([resigned, congested]), { from: n1 });
-  expect([response.type, others]).toEqual(["heartbeatResponse", []]);
-  const sent = encode([forPreviousRelease({ ...response, receivedIndex: 5 })]);
-  expect(hex(sent)).toBe(hex(encodeWithChecksum([[8, 7, 1, false, [500, 490]]])));
 });
 
 test("decoded proposals and keys are copies that do not retain the body", () => {

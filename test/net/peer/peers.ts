@@ -25,6 +25,7 @@ import type { RequestLayer } from "../../../src/net/request/scope.ts";
 import { testLayer } from "../request/layer.ts";
 import { freePorts } from "../../support/ports.ts";
 import { n1, n2 } from "./arbitrary.ts";
+import about from "../../../package.json" with { type: "json" };
 import { REPORT } from "./report-example.ts";
 
 /** A timeout that must not expire, however long the machine stalls. */
@@ -38,6 +39,7 @@ export function identityOf(id: NodeId): Identity {
 /** The identity headers of a request from n1 to n2. */
 export const IDENTITY_LINES = [
   "quorate-protocol: 1",
+  `quorate-release: ${about.version}`,
   "quorate-cluster: c1",
   "quorate-from: n1",
   "quorate-to: n2",
@@ -229,7 +231,6 @@ function defaultHandlers(received: Message[], forwarded): PeerHandlers {
     swap: () => new Uint8Array(),
     catchUp: () => Promise.resolve(true),
     lateWrites: () => true,
-    relayRenewals: (_sender, renewals) => renewals.map(() => null),
     traffic: () => [],
     commitIndex: () => 0,
     renew: (_sender, renewals) => renewals.map(() => ({ type: "again" })),

@@ -13,6 +13,7 @@ afterEach(() => lab.close());
 const good = {
   "content-type": "application/msgpack",
   "quorate-protocol": "1",
+  "quorate-release": "1.0.0",
   "quorate-cluster": "c1",
   "quorate-from": "n1",
   "quorate-to": "n2",

@@ -27,5 +27,6 @@ export const REPORT: NodeReport = {
   archivedIndex: null,
   uploadClaim: null,
   settings: sharedSettingsFor(1_000),
+  handicaps: { isDiskLow: false, diskLags: true, slowLinkBytesPerS: 100_000 },
   members: [{ name: "n1" as NodeId, peerUrl: "http://127.0.0.1:5001" }],
 };

@@ -7,7 +7,7 @@ import type { Term } from "../../../src/core/raft/types.ts";
 import { PeerCallError } from "../../../src/net/peer/sending/peer-link.ts";
 import { type Admission, identityHeaders } from "../../../src/net/peer/wire/identity.ts";
 import { appendOf, heartbeatOf, n1, n2 } from "./arbitrary.ts";
-import { RELEASE_HEADER_LINES } from "../../../src/net/peer/wire/release.ts";
+import { RELEASE_HEADER_LINE } from "../../../src/net/peer/wire/release.ts";
 import { until } from "../../support/until.ts";
 import { IDENTITY_LINES, identityOf, Lab, LONG_TIMEOUT_MS, type RunningServer } from "./peers.ts";
 
@@ -17,7 +17,7 @@ afterEach(() => lab.close());
 const put = [Uint8Array.of(1)];
 const SWITCH =
   "HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: quorate-frames\r\n" +
-  `${RELEASE_HEADER_LINES}\r\n`;
+  `${RELEASE_HEADER_LINE}\r\n`;
 
 /** A transport with an open stream to the server. */
 async function streaming(server: RunningServer, self = identityOf(n1)) {

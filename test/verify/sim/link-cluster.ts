@@ -9,14 +9,19 @@ import type { SimOptions } from "./options.ts";
 import { ReliableCluster, TIMEOUT_MS } from "./reliable-cluster.ts";
 import { leaderOf, type SimNode } from "./sim-node.ts";
 
-export interface LinkClusterOptions extends Partial<SimOptions> {
+interface RuleOptions extends Partial<SimOptions> {
+  /** If false, no leader hands over because its link is slow. */
+  readonly slowLinkHandover?: boolean;
+}
+
+export interface LinkClusterOptions extends RuleOptions {
   readonly nodes: number;
   readonly electionMs: number;
   readonly trace: (line: string) => void;
 }
 
 /** Starts the cluster of a seed. Its nodes take snapshots only if `given` sets a limit for that. */
-export type StartCluster = (given?: Partial<SimOptions>) => Promise<LinkCluster>;
+export type StartCluster = (given?: RuleOptions) => Promise<LinkCluster>;
 
 export interface Write {
   readonly sentAt: number;
@@ -35,11 +40,13 @@ export class LinkCluster extends ReliableCluster {
   /** The times of the elections after the first. */
   readonly electedAt: number[] = [];
 
-  constructor(seed: string, { electionMs, trace, ...given }: LinkClusterOptions) {
+  constructor(seed: string, options: LinkClusterOptions) {
+    const { electionMs, trace, slowLinkHandover = true, ...given } = options;
     const config = { heartbeatMs: 100, electionMs, leaseDrift: null };
     const raft = { ...raftOptions(config), logBytesMax: GIB };
     const storage = { snapshotEntries: GIB, snapshotLogBytes: GIB, segmentBytesMax: 100_000 };
-    const limits = { writes: serviceLimits(electionMs, {}, GIB).writes, valueBytesMax: GIB };
+    const { writes } = serviceLimits(electionMs, {}, GIB);
+    const limits = { writes, valueBytesMax: GIB, slowLinkHandover };
     super(seed, { raft, ...storage, ...given }, limits);
     this.network.links = this.links;
     this.checker = new Checker(given.nodes);

@@ -158,8 +158,7 @@ async function expectRecovery(cluster: LinkCluster, healthy: readonly SimNode[])
  * never hands over for its link. It tries at most one minority of leaders.
  */
 async function equallySlow(start: StartCluster): Promise<LinkCluster> {
-  const [cluster, control] = [await start(), await start()];
-  control.services.isMixed = true;
+  const [cluster, control] = [await start(), await start({ slowLinkHandover: false })];
   const cause = await overload(cluster);
   await overload(control);
   const handoversMax = cause === "disks" ? 0 : (cluster.nodes.length - 1) / 2;

@@ -60,8 +60,6 @@ const RETENTION = { ageMs: 2_000, bytesMax: 2_000 };
 export class SimServices {
   /** Set when a promise may have settled since the simulator last cleared this flag. */
   hasSettled = false;
-  /** If set, each node treats the others as nodes of the previous release. */
-  isMixed = false;
   /** Reports of divergence. No simulated state diverges, so each is a false positive. */
   private readonly divergenceReports: string[] = [];
   private staleRead: string | null = null;
@@ -104,7 +102,6 @@ export class SimServices {
       capacity: () => this.deps.capacity(life),
       sharedSettings: () => sharedSettingsFor(this.deps.capacity(life).bytes),
       formatOf: () => FORMAT,
-      isCurrentRelease: () => !this.isMixed,
       wallClock: this.deps.wallClock && (() => this.deps.wallClock(node)),
       warn: (line) => node.trace(`${node.id} ${line}`),
       audit: null,
@@ -229,10 +226,6 @@ export class SimServices {
         call(peer, timeoutMs, async (asked) => asked.status().committed),
       renew: (peer, renewals, timeoutMs) =>
         call(peer, timeoutMs, () => this.serviceOf(this.nodes.get(peer)).renewer.accept(renewals)),
-      relayRenewals: (peer, renewals, timeoutMs) =>
-        call(peer, timeoutMs, () =>
-          this.serviceOf(this.nodes.get(peer)).renewer.acceptRelayed(renewals),
-        ),
       lateWrites: (peer, forwardsSlowly, timeoutMs) =>
         call(peer, timeoutMs, async () =>
           this.serviceOf(this.nodes.get(peer)).placement.onLateWrites(node.id, forwardsSlowly),

@@ -40,7 +40,6 @@ import {
   MESSAGES_COUNT_MAX,
   SNAPSHOT_CHUNK_BYTES_MAX,
 } from "../wire/protocol.ts";
-import type { PeerRelease } from "../wire/release.ts";
 import { type OutgoingSnapshot, type ReadAt, SnapshotStream } from "./snapshot-stream.ts";
 
 export interface TransportOptions {
@@ -214,19 +213,9 @@ export class HttpTransport {
     return this.#peers.get(peer)?.link.format ?? null;
   }
 
-  /** False if the peer runs another release, or has not responded to a request for a stream. */
-  isCurrentRelease(peer: NodeId): boolean {
-    return this.#peers.get(peer)?.link.release === "current";
-  }
-
   /** Whether a peer was last seen with a release that cannot share the cluster. */
   get hasOlderPeer(): boolean {
-    return [...this.#peers.values()].some(({ link }) => link.release === "older");
-  }
-
-  /** Asks the peer's current process for its release. Resolves to null if that fails. */
-  async probeRelease(id: NodeId): Promise<PeerRelease | null> {
-    return (await this.#peers.get(id)?.link.probeRelease()) ?? null;
+    return [...this.#peers.values()].some(({ link }) => link.isOlderRelease);
   }
 
   stats(): ReadonlyMap<NodeId, PeerStats> {

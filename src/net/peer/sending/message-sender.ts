@@ -5,7 +5,7 @@
 import type { Dispatcher } from "undici";
 import type { Message } from "../../../core/raft/message.ts";
 import { Backoff, type BackoffOptions } from "./backoff.ts";
-import { encodeMessages, forPreviousRelease } from "../wire/codec.ts";
+import { encodeMessages } from "../wire/codec.ts";
 import { HeartbeatStream, type OvertakingLimits } from "./heartbeat-stream.ts";
 import { Outbox, type OutboxLimits } from "./outbox.ts";
 import { PeerCallError, type PeerLink } from "./peer-link.ts";
@@ -132,8 +132,7 @@ export class MessageSender {
   }
 
   #encode(batch: readonly Message[]): Uint8Array {
-    const isCurrent = this.#options.link.release === "current";
-    const body = encodeMessages(isCurrent ? batch : batch.map(forPreviousRelease));
+    const body = encodeMessages(batch);
     this.#bytes += body.length;
     return body;
   }

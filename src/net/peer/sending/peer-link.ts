@@ -30,12 +30,7 @@ import {
   STREAMED_CALL_BYTES_MAX,
   WANTS_PROGRESS,
 } from "../wire/protocol.ts";
-import {
-  OLDER_RELEASE_TEXT,
-  type PeerRelease,
-  releaseOfResponse,
-  UNKNOWN_ROUTE_TEXT,
-} from "../wire/release.ts";
+import { isFromOlderRelease, OLDER_RELEASE_TEXT, UNKNOWN_ROUTE_TEXT } from "../wire/release.ts";
 
 /** A request to a peer has failed. */
 export class PeerCallError extends Error {
@@ -132,7 +127,7 @@ export class PeerLink {
   readonly #connections = new Set<Dispatcher>();
   readonly #detector: DisconnectDetector;
   #stream: PeerStream | null = null;
-  #release: PeerRelease | null = null;
+  #isOlderRelease = false;
   /** The identity that this node had when the stream was opened. */
   #streamIdentity: Pick<Identity, "incarnation" | "since"> | null = null;
   /** The drawn id that the peer had when the stream was opened. */
@@ -161,9 +156,9 @@ export class PeerLink {
     return this.#format;
   }
 
-  /** The release that has responded to the latest request for a stream; null before any. */
-  get release(): PeerRelease | null {
-    return this.#release;
+  /** Whether a release that is too old has responded to the latest request for a stream. */
+  get isOlderRelease(): boolean {
+    return this.#isOlderRelease;
   }
 
   /**
@@ -241,28 +236,14 @@ export class PeerLink {
       const request = { path: STREAM_PATH, protocol: STREAM_PROTOCOL, timeoutMs };
       return upgrade(connection, { ...request, headers: identity });
     });
-    const before = this.#release;
-    this.#release = releaseOfResponse(headers);
+    const wasOlderRelease = this.#isOlderRelease;
+    this.#isOlderRelease = isFromOlderRelease(headers);
     const handshakeMs = performance.now() - startedAt;
-    if (socket !== null && this.#release !== "older") return { socket, headers, handshakeMs };
+    if (socket !== null && !this.#isOlderRelease) return { socket, headers, handshakeMs };
     socket?.destroy();
     const text = status === 404 ? UNKNOWN_ROUTE_TEXT : OLDER_RELEASE_TEXT;
-    if (before !== "older") this.#reportRefusal({ code: "PROTOCOL_MISMATCH", text });
+    if (!wasOlderRelease) this.#reportRefusal({ code: "PROTOCOL_MISMATCH", text });
     throw new OlderReleaseError(this.peer);
-  }
-
-  /** Resolves to the release of the peer's current process, or to null if there is no response. */
-  async probeRelease(): Promise<PeerRelease | null> {
-    const connection = this.connect(1);
-    try {
-      const { socket } = await this.upgrade(connection, this.#options.connectTimeoutMs);
-      socket.destroy();
-      return this.#release;
-    } catch (error) {
-      return asCallError(error) instanceof OlderReleaseError ? "older" : null;
-    } finally {
-      await this.disconnect(connection);
-    }
   }
 
   /** Resolves to the reply. Rejects with PeerCallError. */
@@ -277,7 +258,7 @@ export class PeerLink {
       if (this.#detector.verdict !== null) await this.#detector.verdict;
       if (this.isDisconnected)
         throw new PeerCallError(this.peer, "the connection has ended", { sent: false });
-      if (this.#release === "older") throw new OlderReleaseError(this.peer);
+      if (this.#isOlderRelease) throw new OlderReleaseError(this.peer);
     }
     const stream = this.#stream;
     const body = call.request.encode(request);
@@ -345,7 +326,7 @@ export class PeerLink {
     const refusal = refusalIn(reply);
     if (refusal === null) {
       // A node without data asks for no stream, so only this tells its operator why it waits.
-      if (reply.status === 404 && this.#release !== "older")
+      if (reply.status === 404 && !this.#isOlderRelease)
         this.#reportRefusal({ code: "PROTOCOL_MISMATCH", text: UNKNOWN_ROUTE_TEXT });
       const sent = reply.status < 400 || reply.status >= 500;
       throw new PeerCallError(this.peer, `responded with ${reply.status}`, { sent });

@@ -23,6 +23,7 @@ import {
   type Admission,
   checkAddress,
   checkMember,
+  checkRelease,
   checkSender,
   type ClusterMismatch,
   clusterMismatchOf,
@@ -123,6 +124,7 @@ export function createPeerServer(options: PeerServerOptions): PeerServer {
     return reply.code(404).send({ code: "ROUTE_NOT_FOUND", error });
   });
   addCalls(app, options);
+  declineRelayedRenewals(app);
   const { headersTimeoutMs: idleTimeoutMs, progressMs } = limits;
   addStreams(app, { ...options, idleTimeoutMs, progressMs, senderOf });
   return { app, listener };
@@ -249,6 +251,8 @@ function admit(
   const forged = checkCertificate(request.raw.socket, sender, options);
   if (forged !== null) return forged;
   if (openTo === "unauthenticated") return sender;
+  const outdated = checkRelease(request.headers);
+  if (outdated !== null) return outdated;
   const refusal = checkMember(sender, options.admission);
   if (refusal === null) {
     trust(request.raw.socket);
@@ -259,7 +263,7 @@ function admit(
 
 /** Before its first start, a founder only checks identities. Later it sends Raft messages too. */
 function mayBeFirstStart(request: FastifyRequest): boolean {
-  const sender = admitAnybody(request);
+  const sender = identifyAnybody(request);
   if ("code" in sender) return true;
   const { hello, vouch } = PEER_CALLS;
   return [hello.path, vouch.path].includes(request.routeOptions.url ?? "") && sender.epoch === 0;
@@ -268,7 +272,12 @@ function mayBeFirstStart(request: FastifyRequest): boolean {
 /**
  * Admits a caller of a call that is open to anybody, who need not know the cluster or this node.
  */
-function admitAnybody({ raw: { socket }, headers }: FastifyRequest): Sender | Refusal {
+function admitAnybody(request: FastifyRequest): Sender | Refusal {
+  const sender = identifyAnybody(request);
+  return "code" in sender ? sender : (checkRelease(request.headers) ?? sender);
+}
+
+function identifyAnybody({ raw: { socket }, headers }: FastifyRequest): Sender | Refusal {
   const sender = checkConnection(socket) ?? checkSender(headers);
   if ("code" in sender) return sender;
   // Does not check against known URLs, because an existing member with this name is a different
@@ -303,6 +312,16 @@ function addCalls(app: FastifyInstance, deps: PeerRequestDeps): void {
       });
     });
   }
+}
+
+/**
+ * Until its stream to the leader is open, a follower of 0.13.0 writes a renewal by itself, and may
+ * send a copy to this path. It needs no result, but would log a 404 as a mismatch of releases.
+ */
+function declineRelayedRenewals(app: FastifyInstance): void {
+  app.post("/raft/v1/renew", { bodyLimit: PEER_CALLS.renew.bytesMax }, (_request, reply) => {
+    return reply.code(410).send({ code: "ROUTE_REMOVED", error: "the renewal was not applied" });
+  });
 }
 
 function refuse(reply: FastifyReply, { code, text }: Refusal): FastifyReply {

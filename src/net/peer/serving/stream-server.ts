@@ -25,7 +25,7 @@ import {
   STREAM_PATH,
   STREAM_PROTOCOL,
 } from "../wire/protocol.ts";
-import { RELEASE_HEADER_LINES } from "../wire/release.ts";
+import { RELEASE_HEADER_LINE } from "../wire/release.ts";
 
 export interface StreamServerOptions extends PeerRequestDeps {
   readonly self: Identity;
@@ -96,7 +96,7 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     reply.raw.detachSocket(socket);
     const { drawnId } = options.self;
     socket.write(
-      `HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\n${RELEASE_HEADER_LINES}` +
+      `HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\n${RELEASE_HEADER_LINE}` +
         (drawnId ? `${DRAWN_ID_HEADER}: ${drawnId}\r\n` : "") +
         `upgrade: ${STREAM_PROTOCOL}\r\n${FORMAT_HEADER}: ${options.format}\r\n\r\n`,
     );

@@ -8,7 +8,6 @@
 import { MalformedError } from "../../../lib/bytes.ts";
 import { checked, mapped } from "../../../lib/codec.ts";
 import { decodeEntryCopy, type Entry } from "../../../core/raft/entry.ts";
-import { MEMBERS_MAX } from "../../../core/raft/membership.ts";
 import type { Message, MessageOf } from "../../../core/raft/message.ts";
 import type { NodeId } from "../../../core/raft/types.ts";
 import { MESSAGES_BODY_BYTES_MAX, MESSAGES_COUNT_MAX } from "./protocol.ts";
@@ -39,7 +38,7 @@ const heartbeatResponse: BodyCodec<"heartbeatResponse"> = mapped(
   fields({
     term,
     readSeq: uint,
-    /** Only the previous release uses this field. */
+    /** Unused. It keeps the later fields at the positions at which 0.13.0 sends and reads them. */
     isCongested: wire.optionalLast(bool),
     promise: wire.optionalLast(leasePromise),
     receivedIndex: wire.optionalLast(index),
@@ -71,13 +70,6 @@ const message = wire.variants({
   appendedNonVoting: fields({ term, matchIndex: index }),
   recoveryRequest: fields({ term, incarnation: wire.text }),
   timeoutNow: fields({ term }),
-  /** Only the previous release sends it, together with `timeoutNow`. It is ignored. */
-  resigned: fields({
-    term,
-    members: wire.list(wire.nodeId, MEMBERS_MAX),
-    failures: uint,
-    backlogBytes: uint,
-  }),
 });
 const messages = wire.checksummed(wire.list(wire.tuple(message), MESSAGES_COUNT_MAX));
 
@@ -99,11 +91,6 @@ export function messageBytes(sent: Message): number {
   return sent.entries.reduce((sum, { bytes }) => sum + bytes.length + 5, fixed);
 }
 
-/** Omits the fields that 0.12.0 would reject. */
-export function forPreviousRelease(sent: Message): Message {
-  return sent.type === "heartbeatResponse" ? { ...sent, receivedIndex: undefined } : sent;
-}
-
 /** All messages must have the same sender and receiver, and none may be a `snapshot`. */
 export function encodeMessages(all: readonly Message[]): Uint8Array {
   return messages.encode(all as readonly WireMessage[]);
@@ -112,7 +99,7 @@ export function encodeMessages(all: readonly Message[]): Uint8Array {
 /** Throws MalformedError. The messages share no memory with the body. */
 export function decodeMessages(body: Uint8Array, envelope: Envelope): readonly Message[] {
   if (body.length > MESSAGES_BODY_BYTES_MAX) throw new MalformedError("body is too large");
-  const all: readonly object[] = messages.decode(body).filter(({ type }) => type !== "resigned");
+  const all: readonly object[] = messages.decode(body);
   for (const each of all as readonly { from?: NodeId; to?: NodeId }[]) {
     each.from = envelope.from;
     each.to = envelope.to;

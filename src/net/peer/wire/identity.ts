@@ -9,7 +9,7 @@ import { isPlainName, printable } from "../../../lib/text.ts";
 import { isRecovering } from "../../../core/raft/recovering.ts";
 import { isNodeId, type NodeId } from "../../../core/raft/types.ts";
 import { FORMAT_HEADER, parseFormatHeader, PROTOCOL_VERSION } from "./protocol.ts";
-import { isFromCurrentRelease, NEWER_RELEASE_TEXT, RELEASE_HEADERS } from "./release.ts";
+import { isFromOlderRelease, NEWER_RELEASE_TEXT, RELEASE_HEADERS } from "./release.ts";
 
 /** A node, as it describes itself to others. */
 export interface Identity {
@@ -43,8 +43,6 @@ export interface Sender extends Omit<Identity, "cluster" | "id"> {
    * that it knows the receiver's incarnation, which only members do.
    */
   readonly knownStart?: number;
-  /** Set if the request names this release. See release.ts. */
-  readonly isCurrentRelease?: true;
 }
 
 /** What a node has saved about the receiver of its request. */
@@ -84,17 +82,15 @@ export interface Refusal {
 }
 
 type MemberVerdict = "yes" | "non-member" | "removed" | "no" | "older" | "in use" | "later";
-export type VersionVerdict = "yes" | "later" | "old release" | "old format";
 
 export interface Admission {
   /**
    * Decides whether to accept the sender's requests. `non-member`: it was never a member.
    * `removed`: it was removed. `no`: its name belongs to another data directory. `older`: its data
    * directory was rolled back. `in use`: the same, and the node with the newer copy is running.
-   * `later`: it should retry. `old release`: it is older than the previous release. `old format`:
-   * it cannot read the cluster's data.
+   * `later`: it should retry. `old format`: it cannot read the cluster's data.
    */
-  admit(sender: Sender): MemberVerdict | VersionVerdict;
+  admit(sender: Sender): MemberVerdict | "old format";
 }
 
 const RECOVERING = "doubt";
@@ -178,6 +174,13 @@ function checkProtocol(headers: Headers): Refusal | null {
   return { code: "PROTOCOL_MISMATCH", text };
 }
 
+/** Returns the reason to reject a sender whose release is too old, or null. */
+export function checkRelease(headers: Headers): Refusal | null {
+  if (!isFromOlderRelease(headers)) return null;
+  // Older releases log only the refusals whose codes they know.
+  return { code: "PROTOCOL_MISMATCH", text: NEWER_RELEASE_TEXT };
+}
+
 function checkReceiver(self: Identity, headers: Headers): Refusal | null {
   const cluster = header(headers, "quorate-cluster");
   if (cluster !== self.cluster) {
@@ -215,8 +218,7 @@ function readSender(headers: Headers): Sender | Refusal {
   }
   const format = FORMAT_HEADER in headers && { format: parseFormatHeader(headers) };
   const drawnId = DRAWN_ID_HEADER in headers && { drawnId: drawnIdIn(headers) };
-  const release = isFromCurrentRelease(headers) && { isCurrentRelease: true as const };
-  return { from, incarnation, since, start, epoch, peerUrl, ...format, ...drawnId, ...release };
+  return { from, incarnation, since, start, epoch, peerUrl, ...format, ...drawnId };
 }
 
 /** The drawn id in the headers of a request or a response, or null if there is no valid one. */
@@ -269,9 +271,6 @@ export function checkMember(sender: Sender, admission: Admission): Refusal | nul
       };
     case "later":
       return pendingRefusal(sender);
-    case "old release":
-      // Older releases log only the refusals whose codes they know.
-      return { code: "PROTOCOL_MISMATCH", text: NEWER_RELEASE_TEXT };
     case "old format":
       return {
         code: "PROTOCOL_MISMATCH",

@@ -199,22 +199,14 @@ export const PEER_CALLS = {
     request: flag,
     reply: flag,
   }),
-  /** Takes the place of `renew` if one of the two nodes runs the previous release. */
-  relayRenewals: call({
-    path: "/raft/v1/renew",
-    bytesMax: RENEWALS_BYTES_MAX,
-    request: checksummed(renewals.relayedRenewals),
-    reply: checksummed(renewals.relayedReplies),
-    fits: (requests, replies) => fitsRenewals(requests, replies),
-  }),
 } as const;
 
 function fitsRenewals(
   requests: readonly Pick<renewals.Renewal, "target">[],
-  replies: readonly (renewals.RenewalReply | null)[],
+  replies: readonly renewals.RenewalReply[],
 ): boolean {
-  const fits = (reply: renewals.RenewalReply | null, at: number): boolean =>
-    (reply?.type !== "lease" && reply?.type !== "lock") || reply.type === requests[at]?.target.type;
+  const fits = (reply: renewals.RenewalReply, at: number): boolean =>
+    (reply.type !== "lease" && reply.type !== "lock") || reply.type === requests[at]?.target.type;
   return replies.length === requests.length && replies.every(fits);
 }
 

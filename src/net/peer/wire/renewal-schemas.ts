@@ -35,10 +35,6 @@ const target = tuple(
   }),
 );
 const errorCode = checked(wire.text, isErrorCode, "not an error") as wire.WireCodec<ErrorCode>;
-const successes = {
-  lease: fields({ ttlMs: uint, deadline: uint, isTtlLease: bool }),
-  lock: fields({ key: bytesAsString, owner: text }),
-};
 
 const idempotencyKey = nullable(text);
 /** The mod revision at which the TTL of a lock may be changed. Null: the TTL must stay the same. */
@@ -48,7 +44,8 @@ const request = tuple(
 );
 const reply = tuple(
   variants({
-    ...successes,
+    lease: fields({ ttlMs: uint, deadline: uint, isTtlLease: bool }),
+    lock: fields({ key: bytesAsString, owner: text }),
     /** The lease does not exist, or the lock is not held with this token. */
     ended: fields({}),
     /** The renewal was not applied, and should be sent again. */
@@ -61,16 +58,9 @@ const reply = tuple(
 export const renewalRequests = list(request, FORWARD_COUNT_MAX);
 export const renewalReplies = list(reply, FORWARD_COUNT_MAX);
 
-const relayedRenewal = tuple(fields({ author: nullable(user), client: text, target }));
-const renewed = tuple(variants(successes));
-export const relayedRenewals = list(relayedRenewal, FORWARD_COUNT_MAX);
-/** Null stands for a renewal that failed, for any reason. */
-export const relayedReplies = list(nullable(renewed), FORWARD_COUNT_MAX);
-
 export type RenewalTarget = ValueOf<typeof target>;
 export type RenewalRequest = ValueOf<typeof request>;
 /** Only the leader of `term` may perform it. */
 export type Renewal = Omit<RenewalRequest, "timeoutMs">;
 export type RenewalReply = ValueOf<typeof reply>;
-export type RelayedRenewal = ValueOf<typeof relayedRenewal>;
-export type Renewed = ValueOf<typeof renewed>;
+export type Renewed = Extract<RenewalReply, { readonly type: "lease" | "lock" }>;

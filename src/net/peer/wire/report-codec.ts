@@ -50,7 +50,7 @@ const sharedSettings = z.object({
   historyBytesMax: number,
   /** The values that decide when data is deleted, by flag. It omits those without any effect. */
   retention: z.record(z.string(), z.string()),
-  /** The member's backup location if it has recipients, or null. The previous release omits it. */
+  /** The member's backup location if it has recipients, or null. 0.13.0 omits it. */
   encryptsTo: z.string().nullable().optional(),
 });
 
@@ -97,8 +97,7 @@ const nodeReport = z.object({
   /** The peer URLs of all members known to the node. */
   members: z.array(member).readonly(),
   settings: sharedSettings,
-  /** The previous release omits them. */
-  handicaps: handicaps.optional(),
+  handicaps,
 });
 
 export type NodeEvent = z.output<typeof event>;

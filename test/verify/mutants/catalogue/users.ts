@@ -132,7 +132,7 @@ export const userRights: readonly Mutation[] = [
     edits: [
       {
         file: "src/service/renewals/local-renewals.ts",
-        from: "await this.#catchUp(deadline)",
+        from: "await this.#catchUp()",
         to: "true",
       },
     ],
