@@ -32,7 +32,7 @@ import { readIndexCalls } from "./cluster/leader-calls.ts";
 import { LagMonitor, type LagMonitorDeps } from "./cluster/lag-monitor.ts";
 import { LeaderLoss } from "./cluster/leader-loss.ts";
 import type { Leadership, LeaderWatch } from "./cluster/leader-watch.ts";
-import { Renewals, type RenewalsDeps, startExpiry } from "./leases.ts";
+import { startExpiry } from "./leases.ts";
 import type { ServiceLimits } from "./limits.ts";
 import { ClientRequestStats } from "./cluster/client-request-stats.ts";
 import { Locks } from "./locks/locks.ts";
@@ -225,12 +225,9 @@ export class KvService {
     return this.memberSettings.explainNoSpace(deadline);
   }
 
-  #createRenewer(
-    deps: Omit<RenewerDeps, "renewals" | "isLockRenewable" | "renewLock"> & RenewalsDeps,
-  ): Renewer {
+  #createRenewer(deps: Omit<RenewerDeps, "isLockRenewable" | "renewLock">): Renewer {
     return new Renewer({
       ...deps,
-      renewals: new Renewals(deps),
       isLockRenewable: (target, actor) => this.locks.isRenewable(target, actor),
       renewLock: (renewal, call) => this.locks.renewHere(renewal, call),
     });

@@ -75,7 +75,10 @@ interface Pending {
 }
 
 export interface TermLimit {
-  /** If set, a write fails with NO_LEADER instead of starting an attempt in another term. */
+  /**
+   * If set, a write is proposed once, and only to the leader of this term. A refusal fails it with
+   * NO_LEADER or OVERLOADED, so that only its caller retries.
+   */
   readonly term?: Term | undefined;
 }
 
@@ -203,11 +206,15 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
     const { store, leaders } = this.#deps;
     this.#isAppended = false;
     if (this.#term !== undefined && this.#term !== leaders.now.term)
-      return this.#finish(new ServiceError("NO_LEADER", "the leader has changed"));
+      return this.#finish(leaderChanged());
     const isPossible = store.hasRoom(this.command) && isReadable(this.command, store);
     if (!this.#isChecked && !isPossible) return this.#catchUpAndRecheck();
     this.#isChecked = true;
     this.#ticket = this.#lane.queue.add(this);
+  }
+
+  onNewLeader(): void {
+    if (this.#term !== undefined && this.#tryWithdraw()) this.#finish(leaderChanged());
   }
 
   onTooLate(): void {
@@ -239,6 +246,8 @@ class PendingWrite implements LeaderRequestSteps, QueuedWrite {
 
   onReply(reply: ProposalResult, ticket: Ticket): void {
     if (this.#request.isEnded) return;
+    if (this.#term !== undefined && typeof reply === "string")
+      return this.#finish(reply === "busy" ? overloaded() : leaderChanged());
     if (reply === "not_leader") return this.#retryAfterRefusal(ticket);
     if (reply === "busy") return this.#backOff();
     if (reply instanceof PeerCallError) {
@@ -355,6 +364,10 @@ function corrupt(): ServiceError {
 function tooLarge({ length }: Uint8Array): ServiceError {
   const text = `a write has at most ${COMMAND_BYTES_MAX} bytes, and this one has ${length}`;
   return new ServiceError("VALUE_TOO_LARGE", text);
+}
+
+function leaderChanged(): ServiceError {
+  return new ServiceError("NO_LEADER", "the leader has changed");
 }
 
 function overloaded(): ServiceError {

@@ -1,7 +1,14 @@
-/** Checks a renewal against the leader's state, and writes it to the log. */
+/**
+ * Checks a renewal against the leader's state, and makes one attempt to write it to the log. A
+ * renewal is confirmed when it is committed.
+ */
 import type { RaftNode } from "../../core/driver/node.ts";
 import { leaseKeyRequirements } from "../../core/kv/auth/authorize.ts";
+import { encodeCommand, LEASES_MAX } from "../../core/kv/commands/command.ts";
+import type { LeaseId } from "../../core/kv/mvcc/version.ts";
 import type { KvStore } from "../../core/kv/store.ts";
+import type { Term } from "../../core/raft/types.ts";
+import { must } from "../../lib/assert.ts";
 import { uint64Of } from "../../lib/bytes.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
@@ -12,8 +19,7 @@ import { asServiceError } from "../../net/request/errors.ts";
 import type { Actor, Permissions } from "../auth/permissions.ts";
 import type { LeaderWatch } from "../cluster/leader-watch.ts";
 import type { Traffic } from "../cluster/traffic.ts";
-import type { Renewals } from "../leases.ts";
-import type { TermLimit } from "../writes.ts";
+import type { TermLimit, Writer } from "../writes.ts";
 
 type LockTarget = Extract<Renewal["target"], { readonly type: "lock" }>;
 export type LockRenewal = LockTarget & Pick<Renewal, "changesTtlAt">;
@@ -26,10 +32,20 @@ export interface LocalRenewalsDeps {
   readonly leaders: LeaderWatch;
   readonly permissions: Pick<Permissions, "authorize">;
   readonly traffic: Pick<Traffic, "onWrite">;
-  readonly renewals: Pick<Renewals, "renew">;
+  readonly writer: Pick<Writer, "write">;
   readonly isLockRenewable: (target: LockTarget, actor: Actor) => boolean;
   readonly renewLock: (renewal: LockRenewal, call: Call & TermLimit) => Promise<RenewalReply>;
 }
+
+interface LeaseRenewal {
+  readonly id: LeaseId;
+  readonly term: Term;
+  readonly deadline: Millis;
+  readonly reply: PromiseWithResolvers<RenewalReply>;
+}
+
+/** Renewals of leases that arrive within this window share one log entry. */
+const BATCH_WINDOW_MS = 10;
 
 export const AGAIN: RenewalReply = { type: "again" };
 export const ENDED: RenewalReply = { type: "ended" };
@@ -38,6 +54,7 @@ export class LocalRenewals {
   readonly #deps: LocalRenewalsDeps;
   /** The last renewal of each lock that is being written. */
   readonly #writing = new TransientMap<string, Promise<RenewalReply>>();
+  readonly #batch: LeaseRenewal[] = [];
 
   constructor(deps: LocalRenewalsDeps) {
     this.#deps = deps;
@@ -52,6 +69,8 @@ export class LocalRenewals {
       const { code, message, retryable, outcome } = asServiceError(error);
       // These errors would describe this node, and not the one that the client has called.
       if (code === "MEMBER_REMOVED" || code === "NO_LEADER") return AGAIN;
+      // An error would end the keep-alive streams of all clients in a batch.
+      if (code === "OVERLOADED") return AGAIN;
       // A renewal is safe to repeat.
       return { type: "failed", code, message, retryable: retryable || outcome === "unknown" };
     }
@@ -91,8 +110,8 @@ export class LocalRenewals {
 
   async #write(renewal: Renewal, deadline: Millis): Promise<RenewalReply> {
     const { term, author, client, target, changesTtlAt } = renewal;
-    const { store, clock, timeouts, permissions, traffic, renewals, renewLock } = this.#deps;
-    if (clock.now() >= deadline || this.#deps.leaders.now.term !== term) return AGAIN;
+    const { store, clock, timeouts, permissions, traffic, renewLock } = this.#deps;
+    if (this.#isObsolete(term, deadline)) return AGAIN;
     const call: Call = { deadline, client, author, idempotencyKey: null, mayForward: true };
     // The put outlasts its request, because a retry would conflict with it while it is in the log.
     const outlasting = Math.max(deadline, clock.now() + timeouts.silenceMs) as Millis;
@@ -102,7 +121,43 @@ export class LocalRenewals {
     // Renewals from many clients share one command, which is not authorized at apply time.
     permissions.authorize(call, "user", ...leaseKeyRequirements(store, id));
     traffic.onWrite(call, { type: "renew", ids: [id] });
-    const lease = await renewals.renew(id, deadline);
-    return lease === null ? ENDED : { type: "lease", ...lease };
+    return this.#addToBatch({ id, term, deadline, reply: Promise.withResolvers() });
+  }
+
+  #isObsolete(term: Term, deadline: Millis): boolean {
+    const { clock, leaders } = this.#deps;
+    return clock.now() >= deadline || leaders.now.term !== term;
+  }
+
+  #addToBatch(renewal: LeaseRenewal): Promise<RenewalReply> {
+    this.#batch.push(renewal);
+    if (this.#batch.length === 1)
+      this.#deps.clock.after(BATCH_WINDOW_MS, () => void this.#writeBatch());
+    if (this.#batch.length === LEASES_MAX) void this.#writeBatch();
+    return renewal.reply.promise;
+  }
+
+  async #writeBatch(): Promise<void> {
+    const { leaders, writer } = this.#deps;
+    const batch: LeaseRenewal[] = [];
+    for (const renewal of this.#batch.splice(0)) {
+      if (this.#isObsolete(renewal.term, renewal.deadline)) renewal.reply.resolve(AGAIN);
+      else batch.push(renewal);
+    }
+    if (batch.length === 0) return;
+    // The sender of a renewal with an earlier deadline stops waiting by itself.
+    const deadline = Math.max(...batch.map((each) => each.deadline)) as Millis;
+    const { term } = leaders.now;
+    try {
+      const command = encodeCommand({ type: "renew", ids: batch.map(({ id }) => id) });
+      const result = await writer.write(command, deadline, { isUrgent: true, term });
+      const leases = must(result.ok ? (result.leases ?? null) : null, "a renewal was refused");
+      for (const [at, { reply }] of batch.entries()) {
+        const lease = leases[at] ?? null;
+        reply.resolve(lease === null ? ENDED : { type: "lease", ...lease });
+      }
+    } catch (error) {
+      for (const { reply } of batch) reply.reject(error);
+    }
   }
 }

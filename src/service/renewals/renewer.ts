@@ -2,11 +2,13 @@
  * Renews leases and locks at the leader, which also checks the permissions. The result does not
  * depend on this node's state, so a follower that is behind keeps its clients' leases.
  *
+ * Only the node that the client has called retries a renewal.
+ *
  * Concurrent renewals of one lock can share a revision.
  */
 import type { Lease } from "../../core/kv/leases.ts";
 import type { LeaseId } from "../../core/kv/mvcc/version.ts";
-import type { NodeId } from "../../core/raft/types.ts";
+import type { Term } from "../../core/raft/types.ts";
 import type { Millis } from "../../lib/clock.ts";
 import { PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import type {
@@ -19,7 +21,8 @@ import type {
 import type { Call } from "../../net/request/call.ts";
 import { ERROR_DEFINITIONS, ServiceError } from "../../net/request/errors.ts";
 import type { Permissions } from "../auth/permissions.ts";
-import { LeaderRequest } from "../cluster/leader-request.ts";
+import { LeaderRequest, RETRY_MS } from "../cluster/leader-request.ts";
+import type { LeaderWatch } from "../cluster/leader-watch.ts";
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import { AGAIN, LocalRenewals, type LocalRenewalsDeps } from "./local-renewals.ts";
 import { type RemoteReply, RemoteRenewals, type RemoteRenewalsDeps } from "./remote-renewals.ts";
@@ -31,6 +34,9 @@ export interface RenewerDeps extends LocalRenewalsDeps, RemoteRenewalsDeps {
 }
 
 type RenewedOf<Target extends RenewalTarget> = Extract<Renewed, Pick<Target, "type">>;
+
+/** The longest delay between attempts at a leader that refuses them. */
+const BACKOFF_MAX_MS = 800;
 
 /** Promises reject with a ServiceError. */
 export class Renewer {
@@ -84,8 +90,14 @@ export class Renewer {
       /** The attempts that a leader may have applied, or may still apply. */
       let unconfirmed = 0;
       let changesTtlAt: Renewal["changesTtlAt"] = null;
-      const onReply = (reply: RemoteReply): void => {
-        if (reply instanceof PeerCallError || reply.type === "again") return request.retry();
+      /** The terms of the attempts that were refused. */
+      const refusals: Term[] = [];
+      const onReply = (reply: RemoteReply, term: Term): void => {
+        if (reply instanceof PeerCallError) return request.retry();
+        if (reply.type === "again") {
+          refusals.push(term);
+          return request.retry(backoffMs(refusals, leaders.now.term));
+        }
         if (reply.type === "otherTtl") {
           // A late copy must not replace the TTL of the client's next renewal, so a change names
           // the revision that it replaces. It insists only if another renewer keeps interfering.
@@ -98,7 +110,7 @@ export class Renewer {
       };
       const fail = (): void => {
         request.end();
-        reject(unconfirmed > 0 ? notConfirmed() : notSent(leaders));
+        reject(unconfirmed > 0 ? notConfirmed() : notApplied(leaders, refusals));
       };
       const send = async (): Promise<void> => {
         const { term } = leaders.now;
@@ -109,7 +121,7 @@ export class Renewer {
         const renewal: Renewal = { term, author, client, idempotencyKey, target, changesTtlAt };
         const reply = await this.#turns.submit(renewal, call.deadline);
         if (isNotApplied(reply)) unconfirmed -= 1;
-        if (attempt === attempts && !request.isEnded) onReply(reply);
+        if (attempt === attempts && !request.isEnded) onReply(reply, term);
       };
       const request = new LeaderRequest(this.#deps, call.deadline, {
         send: () => void send().catch(reject),
@@ -131,6 +143,12 @@ export class Renewer {
   }
 }
 
+/** Each attempt adds load to a leader that is busy or hands over. A new leader ends the wait. */
+function backoffMs(refusals: readonly Term[], term: Term): number {
+  const repeats = refusals.filter((each) => each === term).length - 1;
+  return Math.min(RETRY_MS * 2 ** Math.max(0, repeats), BACKOFF_MAX_MS);
+}
+
 function isNotApplied(reply: RemoteReply): boolean {
   if (reply instanceof PeerCallError) return !reply.sent;
   if (reply.type === "failed") return ERROR_DEFINITIONS[reply.code].outcome === "not_applied";
@@ -142,10 +160,14 @@ function notConfirmed(): ServiceError {
   return new ServiceError("COMMIT_TIMEOUT", text, { retryable: true });
 }
 
-function notSent(leaders: { readonly leader: NodeId | null; readonly isRemoved: boolean }): Error {
+function notApplied(leaders: LeaderWatch, refusals: readonly Term[]): ServiceError {
   const { leader, isRemoved } = leaders;
   if (isRemoved)
     return new ServiceError("MEMBER_REMOVED", "this node was removed from the cluster");
+  if (leader !== null && refusals.includes(leaders.now.term)) {
+    const text = `the leader ${leader} is busy, or is handing over: the renewal was not applied`;
+    return new ServiceError("OVERLOADED", text);
+  }
   const text = leader === null ? "no leader is known" : `the leader ${leader} cannot be reached`;
   return new ServiceError("NO_LEADER", `${text}: the renewal was not applied`);
 }
