@@ -3,7 +3,7 @@
  * `dist/quorate.js` of a release with the same formats. The default is the current program.
  *
  * After each restart, the nodes lead in turn. Under each leader, every node must return a value
- * that was just written at any node.
+ * that was just written at any node, and must renew a lease and a lock.
  */
 import { execFileSync } from "node:child_process";
 import { expect, onTestFinished, test } from "vitest";
@@ -31,6 +31,29 @@ async function readAfterWrites(members: readonly Member[]): Promise<void> {
     const values = await Promise.all(members.map((reader) => get(reader, "latest")));
     expect(values, `after a write at ${writer.name}`).toEqual(members.map(() => value));
   }
+}
+
+/** Takes a lease and a lock, and renews both at each node. */
+async function renewEverywhere(members: readonly Member[]): Promise<void> {
+  const [{ url }] = members;
+  const lockPath = `/v1/locks/${crypto.randomUUID()}`;
+  const lease = await call(`${url}/v1/leases`, { method: "POST", body: { ttl: 600 } });
+  const lock = await call(`${url}${lockPath}`, { method: "POST", body: { ttl: 600 } });
+  const [{ id }, { token }] = [lease.body, lock.body];
+  for (const member of members) {
+    const renewals = await Promise.all([
+      call(`${member.url}/v1/leases/${id}`, { method: "PUT" }),
+      call(`${member.url}${lockPath}`, { method: "PUT", body: { token, ttl: 600 } }),
+    ]);
+    expect(renewals, `at ${member.name}`).toMatchObject([
+      { status: 200, body: { id } },
+      { status: 200, body: { token } },
+    ]);
+  }
+}
+
+function refusalsIn({ process }: Member): readonly string[] {
+  return process.messages("error").filter((line) => line.startsWith("refused: "));
 }
 
 /** Runs `work` within one term of this leader. Repeats it if a stall has caused an election. */
@@ -61,6 +84,7 @@ test("a rolling upgrade and downgrade stay linearizable, whichever node leads", 
   const { tally, operations } = load.recorder;
   const exercise = async () => {
     const target = tally.ok + OPERATIONS;
+    await renewEverywhere(members);
     await until("the load makes progress", async () => {
       await readAfterWrites(members);
       return tally.ok >= target;
@@ -81,6 +105,7 @@ test("a rolling upgrade and downgrade stay linearizable, whichever node leads", 
           throw new Error(`failed under ${leader.name}, with ${versions.join(", ")}`, { cause });
         });
       }
+      expect(members.flatMap(refusalsIn)).toEqual([]);
     }
   }
 
