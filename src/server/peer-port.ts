@@ -108,6 +108,7 @@ function peerServer(parts: NodeComponents, context: Context, activation: Activat
         log.info({ peer: from }, "established TCP streaming connection with remote peer");
       return transport.noteIncomingStream(from);
     },
+    onOlderRequest: (from) => transport.onOlderRequest(from),
     onReceived: (from, bytes) => monitoring.onReceived(from, bytes),
     onArriving(peer) {
       if (isRunning()) node.enqueue({ type: "arriving", peer });

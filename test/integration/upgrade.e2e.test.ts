@@ -80,3 +80,15 @@ test.each([
       expect(await write(member, `${name}-${member.name}`)).toBe(201);
   }
 });
+
+test("a node that has lost its data says what to do beside an older release", async () => {
+  await using cluster = await Cluster.start({ partitionable: true });
+  const [odd] = await cluster.followers();
+  await odd.stop();
+  odd.wipe();
+  const others = cluster.members.filter((member) => member !== odd);
+  showAs(null, others, [odd]);
+  odd.start();
+  await until(`${odd.name} says what to do`, () => adviceIn(odd).length > 0);
+  expect(await odd.isReady()).toBe(false);
+});

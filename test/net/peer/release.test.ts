@@ -97,6 +97,14 @@ test.each(TOO_OLD)("a sender of %s is refused with the remedy", async (old) => {
   expect(onRefused.mock.calls).toEqual(REPORTED);
 });
 
+test("a request of an older release does not disturb an open stream to its sender", async () => {
+  const { server, transport, onRefused } = await connectAs({});
+  await sendUntil(transport, "a message arrives", () => server.received.length > 0);
+  transport.onOlderRequest(n2);
+  expect(await forward(transport)).toMatchObject({ type: "taken" });
+  expect(onRefused).not.toHaveBeenCalled();
+});
+
 test.each(ADMITTED)("a peer of %s is admitted in both directions", async (version) => {
   const { server, transport, onRefused } = await connectAs({ sender: version, server: version });
   await sendUntil(transport, "a message arrives", () => server.received.length > 0);

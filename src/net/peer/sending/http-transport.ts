@@ -213,6 +213,11 @@ export class HttpTransport {
     return this.#peers.get(peer)?.link.format ?? null;
   }
 
+  /** A learner or a recovering node asks for no stream, so only this shows it an older peer. */
+  onOlderRequest(peer: NodeId): void {
+    this.#peers.get(peer)?.link.onOlderRequest();
+  }
+
   /** Whether a peer was last seen with a release that cannot share the cluster. */
   get hasOlderPeer(): boolean {
     return [...this.#peers.values()].some(({ link }) => link.isOlderRelease);

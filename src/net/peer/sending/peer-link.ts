@@ -156,7 +156,7 @@ export class PeerLink {
     return this.#format;
   }
 
-  /** Whether a release that is too old has responded to the latest request for a stream. */
+  /** Whether the peer was last seen with a release that is too old. */
   get isOlderRelease(): boolean {
     return this.#isOlderRelease;
   }
@@ -236,14 +236,21 @@ export class PeerLink {
       const request = { path: STREAM_PATH, protocol: STREAM_PROTOCOL, timeoutMs };
       return upgrade(connection, { ...request, headers: identity });
     });
-    const wasOlderRelease = this.#isOlderRelease;
-    this.#isOlderRelease = isFromOlderRelease(headers);
-    const handshakeMs = performance.now() - startedAt;
-    if (socket !== null && !this.#isOlderRelease) return { socket, headers, handshakeMs };
+    if (socket !== null && !isFromOlderRelease(headers)) {
+      this.#isOlderRelease = false;
+      return { socket, headers, handshakeMs: performance.now() - startedAt };
+    }
     socket?.destroy();
-    const text = status === 404 ? UNKNOWN_ROUTE_TEXT : OLDER_RELEASE_TEXT;
-    if (!wasOlderRelease) this.#reportRefusal({ code: "PROTOCOL_MISMATCH", text });
+    this.#noteOlderRelease(status === 404 ? UNKNOWN_ROUTE_TEXT : OLDER_RELEASE_TEXT);
     throw new OlderReleaseError(this.peer);
+  }
+
+  /**
+   * This node has refused a request in the peer's name, because its release is too old. The sender
+   * was not verified, so it cannot overrule an open stream.
+   */
+  onOlderRequest(): void {
+    if (this.#stream?.isClosed !== false) this.#noteOlderRelease(OLDER_RELEASE_TEXT);
   }
 
   /** Resolves to the reply. Rejects with PeerCallError. */
@@ -340,6 +347,11 @@ export class PeerLink {
   #fail(cause: unknown): never {
     assert(cause instanceof PostError, () => `a request failed unexpectedly: ${String(cause)}`);
     throw new PeerCallError(this.peer, cause.message, { sent: cause.sent, cause });
+  }
+
+  #noteOlderRelease(text: string): void {
+    if (!this.#isOlderRelease) this.#reportRefusal({ code: "PROTOCOL_MISMATCH", text });
+    this.#isOlderRelease = true;
   }
 
   #reportRefusal({ code, text }: Refusal): void {

@@ -52,6 +52,8 @@ export interface PeerServerOptions extends PeerRequestDeps {
    * is false if the call shows that a running node of that cluster has made it.
    */
   readonly onForeignCluster: (mismatch: ClusterMismatch, mayBeUnstarted: boolean) => void;
+  /** Called when a node of this cluster is refused, because its release is too old. */
+  readonly onOlderRequest?: (from: NodeId) => void;
   /** Called when a node has opened a stream. Returns the function to call when it has ended. */
   readonly onStream?: (from: NodeId) => () => void;
   /** Called with the number of bytes that a node has sent on a stream. */
@@ -252,7 +254,10 @@ function admit(
   if (forged !== null) return forged;
   if (openTo === "unauthenticated") return sender;
   const outdated = checkRelease(request.headers);
-  if (outdated !== null) return outdated;
+  if (outdated !== null) {
+    options.onOlderRequest?.(sender.from);
+    return outdated;
+  }
   const refusal = checkMember(sender, options.admission);
   if (refusal === null) {
     trust(request.raw.socket);
