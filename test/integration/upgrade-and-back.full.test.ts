@@ -42,7 +42,7 @@ async function renewEverywhere(members: readonly Member[]): Promise<void> {
   const [{ id }, { token }] = [lease.body, lock.body];
   for (const member of members) {
     const renewals = await Promise.all([
-      call(`${member.url}/v1/leases/${id}`, { method: "PUT" }),
+      call(`${member.url}/v1/leases/${String(id)}`, { method: "PUT" }),
       call(`${member.url}${lockPath}`, { method: "PUT", body: { token, ttl: 600 } }),
     ]);
     expect(renewals, `at ${member.name}`).toMatchObject([
