@@ -31,7 +31,7 @@ import { readIndexCalls } from "./cluster/leader-calls.ts";
 import { LagMonitor, type LagMonitorDeps } from "./cluster/lag-monitor.ts";
 import { LeaderLoss } from "./cluster/leader-loss.ts";
 import type { Leadership, LeaderWatch } from "./cluster/leader-watch.ts";
-import { Renewals, type RenewalsDeps, startExpiry } from "./leases.ts";
+import { startExpiry } from "./leases.ts";
 import type { ServiceLimits } from "./limits.ts";
 import { ClientRequestStats } from "./cluster/client-request-stats.ts";
 import { Locks } from "./locks/locks.ts";
@@ -90,8 +90,6 @@ export interface KvServiceDeps extends Addresses, Pick<MemberSettingsDeps, "shar
   readonly signedTokens: SignedTokens | null;
   /** Returns the newest format that a member can read, or null if it has never responded. */
   readonly formatOf: (id: NodeId) => number | null;
-  /** False if the member runs the previous release, or has not responded yet. */
-  readonly isCurrentRelease: (id: NodeId) => boolean;
   /** The ids that this node stores if it leads a new cluster. */
   readonly clusterIds?: ClusterIds;
   /** Returns the wall-clock time in Unix milliseconds. If omitted, revisions have no times. */
@@ -225,12 +223,9 @@ export class KvService {
     return this.memberSettings.explainNoSpace(deadline);
   }
 
-  #createRenewer(
-    deps: Omit<RenewerDeps, "renewals" | "isLockRenewable" | "renewLock"> & RenewalsDeps,
-  ): Renewer {
+  #createRenewer(deps: Omit<RenewerDeps, "isLockRenewable" | "renewLock">): Renewer {
     return new Renewer({
       ...deps,
-      renewals: new Renewals(deps),
       isLockRenewable: (target, actor) => this.locks.isRenewable(target, actor),
       renewLock: (renewal, call) => this.locks.renewHere(renewal, call),
     });

@@ -1,7 +1,14 @@
-/** Checks a renewal against this node's state, and writes it to the log. */
+/**
+ * Checks a renewal against the leader's state, and makes one attempt to write it to the log. A
+ * renewal is confirmed when it is committed.
+ */
 import type { RaftNode } from "../../core/driver/node.ts";
 import { leaseKeyRequirements } from "../../core/kv/auth/authorize.ts";
+import { encodeCommand, LEASES_MAX } from "../../core/kv/commands/command.ts";
+import type { LeaseId } from "../../core/kv/mvcc/version.ts";
 import type { KvStore } from "../../core/kv/store.ts";
+import type { Term } from "../../core/raft/types.ts";
+import { must } from "../../lib/assert.ts";
 import { uint64Of } from "../../lib/bytes.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
@@ -11,10 +18,8 @@ import type { Call } from "../../net/request/call.ts";
 import { asServiceError } from "../../net/request/errors.ts";
 import type { Actor, Permissions } from "../auth/permissions.ts";
 import type { LeaderWatch } from "../cluster/leader-watch.ts";
-import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import type { Traffic } from "../cluster/traffic.ts";
-import type { Renewals } from "../leases.ts";
-import type { TermLimit } from "../writes.ts";
+import type { TermLimit, Writer } from "../writes.ts";
 
 type LockTarget = Extract<Renewal["target"], { readonly type: "lock" }>;
 export type LockRenewal = LockTarget & Pick<Renewal, "changesTtlAt">;
@@ -25,13 +30,22 @@ export interface LocalRenewalsDeps {
   readonly clock: Clock;
   readonly timeouts: Pick<Timeouts, "silenceMs">;
   readonly leaders: LeaderWatch;
-  readonly readBarrier: Pick<ReadBarrier, "waitForReadIndex">;
   readonly permissions: Pick<Permissions, "authorize">;
   readonly traffic: Pick<Traffic, "onWrite">;
-  readonly renewals: Pick<Renewals, "renew">;
+  readonly writer: Pick<Writer, "write">;
   readonly isLockRenewable: (target: LockTarget, actor: Actor) => boolean;
   readonly renewLock: (renewal: LockRenewal, call: Call & TermLimit) => Promise<RenewalReply>;
 }
+
+interface LeaseRenewal {
+  readonly id: LeaseId;
+  readonly term: Term;
+  readonly deadline: Millis;
+  readonly reply: PromiseWithResolvers<RenewalReply>;
+}
+
+/** Renewals of leases that arrive within this window share one log entry. */
+const BATCH_WINDOW_MS = 10;
 
 export const AGAIN: RenewalReply = { type: "again" };
 export const ENDED: RenewalReply = { type: "ended" };
@@ -40,6 +54,7 @@ export class LocalRenewals {
   readonly #deps: LocalRenewalsDeps;
   /** The last renewal of each lock that is being written. */
   readonly #writing = new TransientMap<string, Promise<RenewalReply>>();
+  readonly #batch: LeaseRenewal[] = [];
 
   constructor(deps: LocalRenewalsDeps) {
     this.#deps = deps;
@@ -48,12 +63,14 @@ export class LocalRenewals {
   /** Renews only in the term of the request, because its sender repeats it in the next term. */
   async renew(renewal: Renewal, deadline: Millis): Promise<RenewalReply> {
     try {
-      const isReady = this.#isCheckedAtApply(renewal) || (await this.#catchUp(deadline));
+      const isReady = this.#isCheckedAtApply(renewal) || (await this.#catchUp());
       return isReady ? await this.#writeInOrder(renewal, deadline) : AGAIN;
     } catch (error) {
       const { code, message, retryable, outcome } = asServiceError(error);
       // These errors would describe this node, and not the one that the client has called.
       if (code === "MEMBER_REMOVED" || code === "NO_LEADER") return AGAIN;
+      // An error would end the keep-alive streams of all clients in a batch.
+      if (code === "OVERLOADED") return AGAIN;
       // A renewal is safe to repeat.
       return { type: "failed", code, message, retryable: retryable || outcome === "unknown" };
     }
@@ -64,17 +81,12 @@ export class LocalRenewals {
    * needs no read index, which would wait behind a large write on a full link.
    */
   #isCheckedAtApply({ target, author, client }: Renewal): boolean {
-    const { leaders, isLockRenewable } = this.#deps;
-    if (target.type !== "lock" || leaders.leader !== leaders.self) return false;
-    return isLockRenewable(target, { author, client });
+    return target.type === "lock" && this.#deps.isLockRenewable(target, { author, client });
   }
 
   /** Resolves to false if this node loses its leadership first. */
-  #catchUp(deadline: Millis): Promise<boolean> {
-    const { leaders, node, readBarrier } = this.#deps;
-    // A follower renews by itself only beside the previous release.
-    if (leaders.leader !== leaders.self)
-      return readBarrier.waitForReadIndex(deadline).then(() => true);
+  #catchUp(): Promise<boolean> {
+    const { node } = this.#deps;
     return new Promise((resolve) => {
       node.readIndex((index) => {
         if (index === null) resolve(false);
@@ -98,8 +110,8 @@ export class LocalRenewals {
 
   async #write(renewal: Renewal, deadline: Millis): Promise<RenewalReply> {
     const { term, author, client, target, changesTtlAt } = renewal;
-    const { store, clock, timeouts, permissions, traffic, renewals, renewLock } = this.#deps;
-    if (clock.now() >= deadline || this.#deps.leaders.now.term !== term) return AGAIN;
+    const { store, clock, timeouts, permissions, traffic, renewLock } = this.#deps;
+    if (this.#isObsolete(term, deadline)) return AGAIN;
     const call: Call = { deadline, client, author, idempotencyKey: null, mayForward: true };
     // The put outlasts its request, because a retry would conflict with it while it is in the log.
     const outlasting = Math.max(deadline, clock.now() + timeouts.silenceMs) as Millis;
@@ -109,7 +121,43 @@ export class LocalRenewals {
     // Renewals from many clients share one command, which is not authorized at apply time.
     permissions.authorize(call, "user", ...leaseKeyRequirements(store, id));
     traffic.onWrite(call, { type: "renew", ids: [id] });
-    const lease = await renewals.renew(id, deadline);
-    return lease === null ? ENDED : { type: "lease", ...lease };
+    return this.#addToBatch({ id, term, deadline, reply: Promise.withResolvers() });
+  }
+
+  #isObsolete(term: Term, deadline: Millis): boolean {
+    const { clock, leaders } = this.#deps;
+    return clock.now() >= deadline || leaders.now.term !== term;
+  }
+
+  #addToBatch(renewal: LeaseRenewal): Promise<RenewalReply> {
+    this.#batch.push(renewal);
+    if (this.#batch.length === 1)
+      this.#deps.clock.after(BATCH_WINDOW_MS, () => void this.#writeBatch());
+    if (this.#batch.length === LEASES_MAX) void this.#writeBatch();
+    return renewal.reply.promise;
+  }
+
+  async #writeBatch(): Promise<void> {
+    const { leaders, writer } = this.#deps;
+    const batch: LeaseRenewal[] = [];
+    for (const renewal of this.#batch.splice(0)) {
+      if (this.#isObsolete(renewal.term, renewal.deadline)) renewal.reply.resolve(AGAIN);
+      else batch.push(renewal);
+    }
+    if (batch.length === 0) return;
+    // The sender of a renewal with an earlier deadline stops waiting by itself.
+    const deadline = Math.max(...batch.map((each) => each.deadline)) as Millis;
+    const { term } = leaders.now;
+    try {
+      const command = encodeCommand({ type: "renew", ids: batch.map(({ id }) => id) });
+      const result = await writer.write(command, deadline, { isUrgent: true, term });
+      const leases = must(result.ok ? (result.leases ?? null) : null, "a renewal was refused");
+      for (const [at, { reply }] of batch.entries()) {
+        const lease = leases[at] ?? null;
+        reply.resolve(lease === null ? ENDED : { type: "lease", ...lease });
+      }
+    } catch (error) {
+      for (const { reply } of batch) reply.reject(error);
+    }
   }
 }
