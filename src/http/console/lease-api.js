@@ -5,9 +5,8 @@
 import { namePath, request } from "./api.js";
 import { decodeName } from "./bytes.js";
 import { count, plural } from "./format.js";
-import { readableScopes, readKeys, SCAN_PAGE, scanKeys, scanScopes } from "./key-api.js";
-import { isTtlLease, lockNameOf, lockOfLease, TTL_LEASE_ID_END } from "./lock-keys.js";
-import { LOCKS_PREFIX } from "./lock-renewals.js";
+import { readableScopes, readKeys, SCAN_PAGE, scanScopes } from "./key-api.js";
+import { isTtlLease, lockNameOf, TTL_LEASE_ID_END } from "./lock-keys.js";
 import { apiPath } from "./routes.js";
 import { state } from "./store.js";
 import { lockReasonOf } from "./undo.js";
@@ -19,8 +18,6 @@ const KEYS_IN_ROW = 2;
 const SCANNED_MAX = 100_000;
 /** With more leases, etcd's locks are found by a scan of the keys, however many there are. */
 const READ_LEASES_MAX = 50;
-/** A write can replace the lease of a key with a TTL between the list and its read. */
-const LIST_ATTEMPTS_MAX = 3;
 
 async function readPage(path, parameters, signal) {
   const page = await request(apiPath(path, { ...parameters, timeout: TIMEOUT }), { signal });
@@ -64,33 +61,31 @@ export function pageOf(all, start) {
   return { items: all.slice(start ?? 0, end), next: end < all.length ? end : null };
 }
 
-/** Reads a page of leases, each with its first keys. Those of Quorate's locks are left out. */
-export async function readLeases({ start, scopes }, signal) {
-  const read = scopes.isAll ? readListedLeases : readOwnLeases;
-  for (let attempt = 1; ; attempt += 1) {
-    const page = await read({ start, scopes }, signal);
-    if (page.items.length === page.listed || attempt === LIST_ATTEMPTS_MAX) return page;
-  }
+/**
+ * Reads a page of the leases that clients have granted, each with its first keys. A lock and a key
+ * with a TTL also have a lease, but each renewal or write replaces it.
+ */
+export function readLeases({ start, scopes }, signal) {
+  return scopes.isAll ? readListedLeases(start, signal) : readOwnLeases({ start, scopes }, signal);
 }
 
-const isOfLock = ({ key, lease }) => lease !== null && lockOfLease(lease, [key]) !== null;
+/** The first IDs of the leases that clients have granted, from `start` on. */
+async function readGrantedIds({ start, limit }, signal) {
+  const cursors = BigInt(start ?? 0) < TTL_LEASE_ID_END ? [start, TTL_LEASE_ID_END] : [start];
+  const read = (cursor) => readPage("/v1/leases", { cursor, limit }, signal);
+  const pages = await Promise.all(cursors.map(read));
+  const ids = new Set(pages.flatMap(({ items }) => items.map(({ id }) => id)));
+  return [...ids].filter((id) => !isTtlLease(id)).slice(0, limit);
+}
 
-async function readListedLeases({ start }, signal) {
-  const lockKeys = await Array.fromAsync(scanKeys({ prefix: LOCKS_PREFIX }, signal));
-  const ofLocks = new Set(lockKeys.filter(isOfLock).map(({ lease }) => lease));
-  const limit = Math.min(SCAN_PAGE, PAGE + 1 + ofLocks.size);
-  const page = await readPage("/v1/leases", { cursor: start, limit }, signal);
-  const ids = page.items.map(({ id }) => id).filter((id) => !ofLocks.has(id));
-  const shown = ids.slice(0, PAGE);
-  const leases = await readExisting(shown, { limit: KEYS_IN_ROW }, signal);
-  // A lock that was renewed since the scan has a new lease.
-  const items = leases.filter((lease) => lockOfLease(lease.id, lease.items) === null);
-  const next = ids.length > PAGE ? String(ids[PAGE]) : page.next;
-  return { items, next, listed: shown.length, scanned: lockKeys.length, notes: [] };
+async function readListedLeases(start, signal) {
+  const ids = await readGrantedIds({ start, limit: PAGE + 1 }, signal);
+  const items = await readExisting(ids.slice(0, PAGE), { limit: KEYS_IN_ROW }, signal);
+  return { items, next: ids[PAGE] ?? null, notes: [] };
 }
 
 async function readOwnLeases({ start, scopes }, signal) {
-  const isWanted = (item) => item.lease !== null && !isOfLock(item);
+  const isWanted = ({ lease }) => lease !== null && !isTtlLease(lease);
   const scan = await scanReadable(scopes, isWanted, signal);
   const byLease = Map.groupBy(scan.items, ({ lease }) => lease);
   const { items: ids, next } = pageOf([...byLease.keys()], start);
@@ -98,7 +93,7 @@ async function readOwnLeases({ start, scopes }, signal) {
     const keys = byLease.get(lease.id).map(({ key }) => key);
     return { ...lease, items: keys.slice(0, KEYS_IN_ROW), next: keys[KEYS_IN_ROW] ?? null };
   });
-  return { ...scan, items, next, listed: ids.length };
+  return { ...scan, items, next };
 }
 
 /** The keys of a lease that a user may read, who may not read all of them. */
@@ -124,14 +119,6 @@ export async function readLocks({ start, scopes }, signal) {
   return { ...scan, items: locks.flat(), next };
 }
 
-/** The IDs of leases that clients have granted. It stops at more than `READ_LEASES_MAX`. */
-async function readGrantedLeases(signal) {
-  const read = (cursor) => readPage("/v1/leases", { cursor, limit: READ_LEASES_MAX + 1 }, signal);
-  const pages = await Promise.all([read(null), read(TTL_LEASE_ID_END)]);
-  const ids = new Set(pages.flatMap(({ items }) => items.map(({ id }) => id)));
-  return [...ids].filter((id) => !isTtlLease(id));
-}
-
 /** etcd's clients name the key of a lock or an election after its lease. */
 function etcdReasonOf({ key, lease, value }) {
   if (lease === null || lockNameOf(key) !== null) return null;
@@ -142,7 +129,8 @@ function etcdReasonOf({ key, lease, value }) {
 /** Returns the keys that may belong to etcd's locks, as `scanReadable` does. */
 async function findEtcdLockKeys(scopes, signal) {
   const isWanted = (item) => etcdReasonOf(item) !== null;
-  const ids = scopes.isAll ? await readGrantedLeases(signal) : null;
+  const first = { start: null, limit: READ_LEASES_MAX + 1 };
+  const ids = scopes.isAll ? await readGrantedIds(first, signal) : null;
   const scanRequests = (state.overview?.store.keys ?? Infinity) / SCAN_PAGE;
   if (ids !== null && ids.length <= Math.min(READ_LEASES_MAX, scanRequests)) {
     const leases = await readExisting(ids, {}, signal);

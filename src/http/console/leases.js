@@ -9,7 +9,7 @@ import { Card, EditButton, Facts, KeyLink, Pager, Status, Table, timeLeft } from
 import { readableScopes } from "./key-api.js";
 import { pageOf, readLease, readLeases, readOwnKeysOf } from "./lease-api.js";
 import { leaseHash, LeaseLink, LockLink } from "./lease-link.js";
-import { isTtlLease, lockOfLease } from "./lock-keys.js";
+import { lockOfLease } from "./lock-keys.js";
 import { Lock, LockList } from "./locks.js";
 import { navigate } from "./router.js";
 import { useScanPeriod } from "./scan-period.js";
@@ -30,15 +30,12 @@ function Lists() {
   return html`<${LockList} scopes=${scopes} /><${LeaseList} scopes=${scopes} />`;
 }
 
-/** Each write of a key with a TTL replaces its lease, so that the ID is of no use. */
-const idInRow = ({ id }) => (isTtlLease(id) ? "TTL of a key" : html`<${LeaseLink} id=${id} />`);
-
 const LEASE_COLUMNS = [
-  ["ID", idInRow],
+  ["ID", ({ id }) => html`<${LeaseLink} id=${id} />`],
   ["Keys", keysInRow, "wrap"],
   ["TTL", ({ ttl_ms: ms }) => duration(ms), "number"],
   ["Expires in", remaining, "number"],
-  ["", ({ id }) => !isTtlLease(id) && html`<${RevokeButton} id=${id} />`, "action"],
+  ["", ({ id }) => html`<${RevokeButton} id=${id} />`, "action"],
 ];
 
 function keysInRow({ id, items: keys, next }) {
@@ -59,13 +56,12 @@ function remaining({ expiresAt, ttl_ms: ttlMs }) {
 function LeaseList({ scopes }) {
   const read = (start, signal) => readLeases({ start, scopes }, signal);
   const { data, error, pager } = useScanPeriod((trigger) => usePages(read, scopes, trigger));
-  const none = scopes.isAll ? "No leases. A key with a TTL also has one." : "No leases were found.";
-  const keyOf = (lease) => (isTtlLease(lease.id) ? lease.items[0] : lease.id);
+  const none = scopes.isAll ? "There are no leases." : "No leases were found.";
   return html`
-    <${Card} title="Leases">
+    <${Card} title="Leases" note="without locks and the TTLs of single keys">
       <${Status} data=${data} error=${error} />
       ${data?.items.length === 0 && html`<p class="empty">${none}</p>`}
-      <${Table} columns=${LEASE_COLUMNS} rows=${data?.items} keyOf=${keyOf} />
+      <${Table} columns=${LEASE_COLUMNS} rows=${data?.items} keyOf=${({ id }) => id} />
       <${Pager} label="leases" ...${pager} />
       ${!scopes.isAll && html`<p class="hint">You see only the leases of your keys.</p>`}
       ${data?.notes.map((note) => html`<p class="hint">${note}</p>`)}

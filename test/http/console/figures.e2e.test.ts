@@ -91,12 +91,14 @@ describe.skipIf(browserPath === null)("the console", () => {
     for (let at = 0; at < 25; at++) await api("POST", `/v1/locks/job-${at}`, { ttl: 600 });
     await put("sessions/ann", "here", { ttl: 600 });
     const lease = String((await api("GET", "/v1/kv/sessions/ann")).lease);
+    // This ID is above those of all TTLs.
+    await api("POST", "/v3/lease/grant", { ID: String(2n ** 60n), TTL: 600 });
     const ui = await open("#/leases");
     await ui.shows("job-0", LOCKS);
     await ui.shows(/./, `${LEASES} tbody`);
     const listed = await ui.page.locator(LEASES).innerText();
-    expect(listed).toContain("sessions/ann");
-    expect(listed).not.toMatch(new RegExp(`job-|Page|${lease}`));
+    expect(listed).toContain(String(2n ** 60n));
+    expect(listed).not.toMatch(new RegExp(`job-|sessions/|Page|${lease}`));
     await ui.go("#/keys?key=sessions/ann");
     await ui.shows("Expires", ".pane .facts");
     expect(await ui.page.locator(".pane").innerText()).not.toContain(lease);

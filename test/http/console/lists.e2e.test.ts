@@ -63,9 +63,7 @@ describe.skipIf(browserPath === null)("the console", () => {
     await ui.shows("1,000,000");
     await ui.go("#/leases");
     await ui.shows("/jobs/hourly", `${LOCKS} tr`);
-    const scans = ui.requests.filter((url) => /\/v1\/kv.*limit=1000/.test(url));
-    const prefixes = scans.map((url) => atob(new URL(url).searchParams.get("prefix")));
-    expect(new Set(prefixes)).toEqual(new Set(["locks/"]));
+    expect(ui.requests.filter((url) => /\/v1\/kv.*limit=1000/.test(url))).toEqual([]);
   });
 
   test("returns to the previous page when a page has become empty", async () => {

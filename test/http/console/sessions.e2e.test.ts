@@ -72,7 +72,8 @@ describe.skipIf(browserPath === null)("the console", () => {
     }
     await api("PUT", "/v1/kv/secret/pw", { value: "hunter1" });
     await api("PUT", "/v1/kv/secret/pw", { value: "hunter2" });
-    await api("PUT", "/v1/kv/app/port", { value: "8080", ttl: 3_600 });
+    const lease = (await api("POST", "/v1/leases", { ttl: 3_600 })).id;
+    await api("PUT", "/v1/kv/app/port", { value: "8080", lease });
     await api("POST", "/v1/locks/secret-job", { ttl: 3_600 });
     await api("PUT", "/v1/roles/app", { permissions: [READ_APP] });
     await api("PUT", "/v1/users/ann", { password: PASSWORDS.ann, roles: ["app"] });
