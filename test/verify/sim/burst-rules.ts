@@ -30,6 +30,8 @@ export async function burstOnFastLeader(start: () => Promise<LinkCluster>): Prom
     ({ sentAt, isStored }) => sentAt >= recoveredAt && isStored === false,
   );
   assert(failed.length === 0, `${failed.length} usual writes failed long after a burst`);
+  if (cluster.electedAt.length > 0)
+    cluster.sometimes.saw("a burst deposed the only leader with a fast link");
   return cluster;
 }
 
@@ -49,6 +51,7 @@ export async function burstsAmongEquals(start: () => Promise<LinkCluster>): Prom
   }
   const elections = cluster.electedAt.length;
   assert(elections <= (nodes.length - 1) / 2, `four bursts caused ${elections} elections`);
+  if (elections > 0) cluster.sometimes.saw("a burst caused a handover among equal links");
   return cluster;
 }
 

@@ -89,6 +89,7 @@ async function healthyMajority(start: StartCluster): Promise<LinkCluster> {
   const electedAt = cluster.electedAt.map((at) => at - onsetAt);
   const isSettled = electedAt.length <= 3 && electedAt.every((at) => at < RECOVERY_MS);
   assert(isSettled, `the elections did not end: ${electedAt.join(", ")} ms`);
+  if (!leader.leads) cluster.sometimes.saw("a slow leader was replaced beside a second cause");
   return cluster;
 }
 
@@ -140,6 +141,8 @@ async function slowedInPause(start: StartCluster): Promise<LinkCluster> {
   cluster.shape([leader], { ...FAST, upMbits: (nodes.length - 1) / 2 });
   burst();
   await runChecking(cluster, 15_000, checkLocks);
+  if (cluster.hasFailedWrites)
+    cluster.sometimes.saw("locks were kept while a burst timed out on a slowed link");
   return cluster;
 }
 

@@ -6,6 +6,7 @@ import { serviceLimits } from "../../../src/service/limits.ts";
 import { Checker } from "./checker.ts";
 import { type LinkShape, SimLinks } from "./links.ts";
 import type { SimOptions } from "./options.ts";
+import { RareStateCounter } from "./rare-state-counter.ts";
 import { ReliableCluster, TIMEOUT_MS } from "./reliable-cluster.ts";
 import { leaderOf, type SimNode } from "./sim-node.ts";
 
@@ -37,6 +38,7 @@ export class LinkCluster extends ReliableCluster {
   readonly links = new SimLinks(this.events);
   readonly checker: Checker;
   readonly writes: Write[] = [];
+  readonly sometimes = new RareStateCounter();
   /** The times of the elections after the first. */
   readonly electedAt: number[] = [];
 
@@ -60,6 +62,10 @@ export class LinkCluster extends ReliableCluster {
 
   get leader(): SimNode {
     return must(leaderOf(this.nodes), "there is no leader");
+  }
+
+  get hasFailedWrites(): boolean {
+    return this.writes.some(({ isStored }) => isStored === false);
   }
 
   async start(): Promise<void> {

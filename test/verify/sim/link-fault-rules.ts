@@ -35,6 +35,8 @@ export async function slowBesideCutLinks(start: StartCluster): Promise<LinkClust
   let readAt = events.now;
   for (const end = events.now + 80_000; events.now < end; await cluster.runFor(500)) {
     for (const node of nodes) cluster.read(node, () => (readAt = events.now));
+    if (leader.life.node.status().transferTo !== null)
+      cluster.sometimes.saw("a handover was tried beside cut links");
     assert(events.now - readAt < pauseMsMax, "no member serves reads");
   }
   const elections = cluster.electedAt.length;
@@ -85,6 +87,7 @@ export async function linksChangeTogether(start: StartCluster): Promise<LinkClus
   }
   const elections = cluster.electedAt.length;
   assert(elections < nodes.length, `three slow periods caused ${elections} elections`);
+  if (elections > 0) cluster.sometimes.saw("a leader handed over while all links changed together");
   return cluster;
 }
 

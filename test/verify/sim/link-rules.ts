@@ -58,7 +58,7 @@ export async function runLinkRule(seed: string, lines: string[]): Promise<SimRes
   const drawn = { nodes: random.pick([3, 5]), electionMs: random.pick([500, 1_000]) };
   const rules = linkRulesOf(seed);
   const rule = rules[Number(/\d*$/.exec(seed)[0]) % rules.length];
-  const { events, writes, checker } = await rule(async (given = {}) => {
+  const { events, writes, checker, sometimes } = await rule(async (given = {}) => {
     const options = { ...drawn, ...given };
     lines.push(`${rule.name} ${JSON.stringify(options)}`);
     const cluster = new LinkCluster(seed, { ...options, trace: (line) => lines.push(line) });
@@ -72,7 +72,7 @@ export async function runLinkRule(seed: string, lines: string[]): Promise<SimRes
     answered: writes.filter(({ isStored }) => isStored).length,
     leaders: checker.leaders,
     committed: checker.committed,
-    rare: [],
+    rare: [...sometimes.counts],
   };
 }
 
@@ -102,6 +102,7 @@ async function slowMinority(start: StartCluster): Promise<LinkCluster> {
     await returnLeadership(cluster, leader);
     cluster.shape([leader, ...second], shape);
     await expectRecovery(cluster, healthy);
+    cluster.sometimes.saw("a slow member led again, and gave way again");
   }
   return cluster;
 }
@@ -164,6 +165,7 @@ async function equallySlow(start: StartCluster): Promise<LinkCluster> {
   const handoversMax = cause === "disks" ? 0 : (cluster.nodes.length - 1) / 2;
   const handovers = cluster.electedAt.length - control.electedAt.length;
   assert(handovers <= handoversMax, `the leader changed ${handovers} times among equals`);
+  if (handovers > 0) cluster.sometimes.saw("a leader handed over among equally slow links");
   const [got, expected] = [outcomeOf(cluster), outcomeOf(control)];
   const comparison = `${JSON.stringify(got)}, and without handovers ${JSON.stringify(expected)}`;
   cluster.trace(comparison);
@@ -222,6 +224,8 @@ async function singleWrite(start: StartCluster): Promise<LinkCluster> {
   cluster.write(random.pick(nodes), bytes);
   await cluster.runFor((1.3 * bytes * nodes.length) / (10 * BYTES_PER_MS_AND_MBIT) + STEADY_MS);
   assert(cluster.electedAt.length === 0 && leader.leads, "a single write caused an election");
+  if (cluster.writes.filter(({ isStored }) => isStored === false).length > 1)
+    cluster.sometimes.saw("small writes timed out behind a single write");
   const hasWrite = ({ life }: SimNode) =>
     life.store.revision > revision && life.raft.core.log.bytes > bytes;
   assert(nodes.every(hasWrite), "the write did not reach all members");

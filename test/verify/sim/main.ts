@@ -10,6 +10,7 @@ import { parseArgs } from "node:util";
 import { runCampaign, type Totals } from "./campaign.ts";
 import { type Scenario, scenarioOf } from "./cluster.ts";
 import { failureOf, minimize } from "./minimize.ts";
+import { isMode } from "./rare-state-counter.ts";
 import { type Failure, runScenario } from "./run.ts";
 
 const { values } = parseArgs({
@@ -30,6 +31,8 @@ const { values } = parseArgs({
 
 /** A run of at least this duration must reach every rare state. */
 const LONG_SECONDS = 120;
+/** So must a run of at least this many seeds of one mode, for the rare states of that mode. */
+const MANY_SEEDS = 100;
 const PROGRESS_MS = 5_000;
 const MINIMIZE_RUNS_MAX = 2_000;
 const SCENARIO_FILE = "scenario.json";
@@ -83,9 +86,10 @@ async function campaign(): Promise<void> {
     onProgress,
   });
   if (failure !== null) return printFailure(failure);
-  const { missing, counts } = sometimes;
-  const isComplete = missing.length === 0 || seconds < LONG_SECONDS;
-  if (!isComplete) process.exitCode = 1;
+  const { counts } = sometimes;
+  const missing = sometimes.missing(values.base);
+  const isLong = isMode(values.base) ? totals.seeds >= MANY_SEEDS : seconds >= LONG_SECONDS;
+  if (isLong && missing.length > 0) process.exitCode = 1;
   if (process.stdout.isTTY) {
     print(formatTotals(totals, elapsed()));
     print(`${totals.twice} seeds were run twice, and were the same`);

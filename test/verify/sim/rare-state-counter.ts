@@ -1,3 +1,30 @@
+const LIVENESS = [
+  "lasting faults began during a membership change",
+  "lasting faults began beside a learner",
+  "an election needed a recovered node",
+] as const;
+
+/** The rare states of the modes that have seeds of their own, by the prefix of those seeds. */
+const RARE_IN_MODE = {
+  "liveness-": LIVENESS,
+  "links-": [
+    "a slow member led again, and gave way again",
+    "a leader handed over among equally slow links",
+    "a handover was tried beside cut links",
+    "a leader handed over while all links changed together",
+    "small writes timed out behind a single write",
+  ],
+  "load-": [
+    "a burst deposed the only leader with a fast link",
+    "a burst caused a handover among equal links",
+    "leases were kept while writes failed",
+  ],
+  "causes-": [
+    "a slow leader was replaced beside a second cause",
+    "locks were kept while a burst timed out on a slowed link",
+  ],
+} as const;
+
 /**
  * Rare states that a simulation must reach. Each exercises a rule that ordinary runs leave
  * untested, so a long run that misses one fails.
@@ -24,9 +51,7 @@ const RARE = [
   "a leader was replaced while all disks were slow",
   "a leader was replaced while some disks were slow",
   "a leader was replaced while all processes were slow",
-  "lasting faults began during a membership change",
-  "lasting faults began beside a learner",
-  "an election needed a recovered node",
+  ...LIVENESS,
   "a write waited for disk space",
   "all nodes were without power at once",
   "a wiped node completed recovery",
@@ -71,7 +96,12 @@ const RARE = [
   "all voters were replaced",
 ] as const;
 
-export type RareState = (typeof RARE)[number];
+type Mode = keyof typeof RARE_IN_MODE;
+export type RareState = (typeof RARE)[number] | (typeof RARE_IN_MODE)[Mode][number];
+
+export function isMode(base: string): base is Mode {
+  return base in RARE_IN_MODE;
+}
 
 /** Counts how often each rare state was reached. */
 export class RareStateCounter {
@@ -88,7 +118,9 @@ export class RareStateCounter {
     }
   }
 
-  get missing(): readonly RareState[] {
-    return RARE.filter((what) => !this.counts.has(what));
+  /** The states that the seeds with this prefix must reach, but have not reached. */
+  missing(base: string): readonly RareState[] {
+    const wanted = isMode(base) ? RARE_IN_MODE[base] : RARE;
+    return wanted.filter((what) => !this.counts.has(what));
   }
 }

@@ -56,6 +56,7 @@ export async function renewalsBesideLoad(start: () => Promise<LinkCluster>): Pro
     const dueMs = ttlMs + EXPIRY_SLACK_MS + ttlMs / 3;
     assert(hasEnded || now - loadedAt < dueMs, "the lease of a dead client did not end");
   }
+  if (cluster.hasFailedWrites) cluster.sometimes.saw("leases were kept while writes failed");
   return cluster;
 }
 
