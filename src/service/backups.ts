@@ -75,7 +75,7 @@ export interface BackupDeps {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly permissions: Permissions;
-  readonly warn?: (line: string) => void;
+  readonly warn?: ((line: string) => void) | undefined;
 }
 
 export class Backups {

@@ -28,7 +28,7 @@ export interface CompactionDeps {
    */
   readonly largestLimits?: () => HistoryLimits;
   /** One of etcd's schedules, if the operator has set one. */
-  readonly autoCompaction?: CompactionPolicy | null;
+  readonly autoCompaction?: CompactionPolicy | null | undefined;
 }
 
 /** The check interval. It is short compared with the retention, which is minutes. */

@@ -11,7 +11,7 @@ export interface HistoryDeps {
   readonly store: KvStore;
   readonly reads: Pick<Reads, "waitAndAuthorize">;
   /** Returns the wall-clock time. If omitted, no requested time counts as being in the future. */
-  readonly wallClock?: () => number;
+  readonly wallClock?: (() => number) | undefined;
 }
 
 export interface TimedRevision {

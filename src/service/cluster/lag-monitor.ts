@@ -27,7 +27,7 @@ export interface LagMonitorDeps extends LagMeasuresDeps, Pick<ReadProbeDeps, "tr
   readonly leaders: Pick<LeaderWatch, "listen" | "self" | "leader" | "changesSeen">;
   readonly scheduler: Pick<Scheduler, "clock" | "defer" | "guard">;
   readonly limits: { readonly electionMs: number };
-  readonly warn?: (line: string) => void;
+  readonly warn?: ((line: string) => void) | undefined;
 }
 
 const JOB = "the lag check";

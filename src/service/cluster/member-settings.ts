@@ -32,7 +32,7 @@ export interface MemberSettingsDeps {
   readonly timeouts: Pick<Timeouts, "peerMs" | "absenceMs">;
   /** This node's settings. */
   readonly sharedSettings: () => SharedSettings;
-  readonly warn?: (line: string) => void;
+  readonly warn?: ((line: string) => void) | undefined;
 }
 
 /** How often the leader fetches the settings, unless a member is new or has another capacity. */

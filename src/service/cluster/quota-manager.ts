@@ -30,7 +30,7 @@ export interface QuotaManagerDeps {
   /** See `MemberSettings.of`. */
   readonly memberSettings: { of(id: NodeId): SharedSettings | undefined };
   readonly reports: Pick<MemberReports, "capacityOf">;
-  readonly warn?: (line: string) => void;
+  readonly warn?: ((line: string) => void) | undefined;
   readonly timeouts: Pick<Timeouts, "absenceMs" | "silenceMs">;
 }
 

@@ -11,7 +11,7 @@ export interface ReadProbeDeps {
   readonly tryRead: (timeoutMs: number) => Promise<boolean>;
   readonly leaders: Pick<LeaderWatch, "leader" | "self" | "changesSeen">;
   readonly timeouts: Pick<Timeouts, "requestMs">;
-  readonly warn?: (line: string) => void;
+  readonly warn?: ((line: string) => void) | undefined;
 }
 
 const INTERVAL_MS = 500;

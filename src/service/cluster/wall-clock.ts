@@ -42,7 +42,7 @@ export function wallClockLogger(wallClockAt: (now: Millis) => number): BeforePro
 export function logClockStep(deps: {
   readonly node: Pick<RaftNode<unknown>, "submit" | "clusterTime">;
   readonly store: Pick<KvStore, "times">;
-  readonly wallClock?: () => number;
+  readonly wallClock?: (() => number) | undefined;
 }): void {
   const { node, store, wallClock } = deps;
   const { clocks } = store.times;
