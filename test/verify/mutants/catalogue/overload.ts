@@ -103,9 +103,9 @@ export const overload: readonly Mutation[] = [
     breaks: "All connections with pending input are read in one turn.",
     edits: [
       {
-        file: "src/net/listener/pipelining.ts",
-        from: "paused !== null || scheduler.hasTime()",
-        to: "paused === null",
+        file: "src/net/listener/read-limit.ts",
+        from: "!this.#scheduler.hasTime(this.#traffic)",
+        to: "false",
       },
     ],
     tests: ["test/http/read-throttling.test.ts"],
@@ -116,7 +116,7 @@ export const overload: readonly Mutation[] = [
     edits: [
       {
         file: "src/net/listener/pipelining.ts",
-        from: " && scheduler.mayStart()",
+        from: " && scheduler.mayStart(this.#trafficOf(response))",
         to: "",
       },
     ],
