@@ -6,8 +6,9 @@
  * Leadership transfers get the same allowance as writes.
  *
  * A disk *lags* if a write takes much longer than a commit, and entries are committed without it. A
- * disk *hangs* if it completes no write for two election timeouts, while it lags or has not saved
- * the leader's term. If all disks are equally slow, none lags, and the cluster keeps its leader.
+ * disk *hangs* if it completes no write for that long, and for at least two election timeouts. If
+ * it has not saved the leader's term, the two timeouts are enough. If all disks are equally slow,
+ * none hangs, and the cluster keeps its leader.
  */
 import type { Millis } from "../../lib/clock.ts";
 import type { RaftLog } from "./log.ts";
@@ -19,10 +20,18 @@ import type { Index, Term } from "./types.ts";
  */
 const EQUAL_DISKS_RATIO = 4;
 
+/** An entry, and when this node appended it. */
+interface Appended {
+  readonly index: Index;
+  readonly at: Millis;
+}
+
 export class CommitTimer {
   private readonly extensionMaxMs: number;
-  /** The entry that is being timed, and when this node appended it. */
-  private sample: { readonly index: Index; readonly at: Millis } | null = null;
+  /** The entry that is being timed. */
+  private sample: Appended | null = null;
+  /** The last entry of the log. It may be old when its turn to be timed comes. */
+  private newest: Appended | null = null;
   private lastMs = 0;
   /** The longest commit since this node's disk was idle or completed a write. */
   private longestMs = 0;
@@ -48,7 +57,8 @@ export class CommitTimer {
       this.sample = null;
     }
     if (durable >= lastIndex) this.longestMs = this.lastMs;
-    if (committed < lastIndex) this.sample ??= { index: lastIndex, at: now };
+    if (this.newest?.index !== lastIndex) this.newest = { index: lastIndex, at: now };
+    if (committed < lastIndex) this.sample ??= this.newest;
     const isWritten = durable > committed && log.termAt(durable) === term;
     const phase = isWritten ? "written" : durable < lastIndex ? "writing" : "idle";
     if (phase !== this.phase || committed !== this.committed) this.progressAt = now;
@@ -90,6 +100,7 @@ export class CommitTimer {
   /** Discards the measurement, because an election says nothing about the disks. */
   onElection(): void {
     this.sample = null;
+    this.newest = null;
     this.progressAt = null;
   }
 

@@ -12,12 +12,12 @@ export const slowDisks: readonly Mutation[] = [
   {
     id: "E17-equal-disks-hang",
     breaks: "A leader steps down for a slow disk, though no quorum is faster.",
-    edits: [{ file: core, from: " && (lacksTerm || this.diskLagsAt(now));", to: ";" }],
+    edits: [{ file: core, from: " && (lacksTerm || this.diskLagsAt(now, stuckMs));", to: ";" }],
   },
   {
     id: "E17-any-lag-hangs",
     breaks: "A disk counts as hung because it ends a write later than equally slow disks.",
-    edits: [{ file: core, from: " && this.writingMs(now) >= commitTimer.allowedMs(now)", to: "" }],
+    edits: [{ file: core, from: " && busyMs >= commitTimer.allowedMs(now)", to: "" }],
   },
   {
     id: "E17-candidate-gives-up",
