@@ -25,7 +25,7 @@
  */
 import type { Core } from "./core.ts";
 import type { MessageOf } from "./message.ts";
-import { isQuorum, tally } from "./quorum.ts";
+import { tally } from "./quorum.ts";
 import type { Follower, Leader } from "./role.ts";
 import { startTransfer } from "./transfer.ts";
 import type { NodeId, Position } from "./types.ts";
@@ -69,18 +69,5 @@ export function onPollResponse(core: Core, role: Follower, m: MessageOf<"preVote
 export function onTakeoverRequest(core: Core, leader: Leader, from: NodeId): void {
   const isAhead = (leader.progress.get(from)?.ackedIndex ?? 0) > core.log.committed;
   const isStalled = core.commitTimer.stalledMs(core.now) >= core.options.electionMs;
-  if (isAhead && isStalled && !awaitsCongestedLinks(core, leader)) startTransfer(core, from);
-}
-
-/**
- * Whether the leader has a quorum, but only over congested links. Some followers are then ahead by
- * chance, and their links may be slow too.
- */
-function awaitsCongestedLinks(core: Core, leader: Leader): boolean {
-  const responding = [...leader.progress].filter(([, progress]) =>
-    progress.canVote(core.now, core.options.electionMs),
-  );
-  const hasQuorum = (followers: typeof responding): boolean =>
-    isQuorum(core.configuration, (id) => id === core.id || followers.some(([each]) => each === id));
-  return hasQuorum(responding) && !hasQuorum(responding.filter(([, each]) => !each.isCongested));
+  if (isAhead && isStalled) startTransfer(core, from);
 }

@@ -50,3 +50,15 @@ test("a stalled follower stops polling once its leader is silent, and then campa
     expect(node.now).toBeLessThan(polledAt + 3 * ELECTION_MS);
   expect(node.raft.core.role.kind).toBe("precandidate");
 });
+
+test("a leader agrees to a takeover if a quorum gets its heartbeats, but not its entries", () => {
+  const leader = new TestLeader("n1,n2,n3,n4,n5");
+  const matchIndex = leader.propose();
+  leader.drain();
+  leader.receive("n2", { type: "appended", matchIndex });
+  const response = { type: "heartbeatResponse", readSeq: 0, receivedIndex: matchIndex - 1 };
+  for (const end = leader.now + 3 * ELECTION_MS; leader.now < end; leader.tick())
+    for (const id of leader.raft.core.otherVoters) leader.receive(id, response);
+  const { messages } = leader.receive("n2", { type: "timeoutNow" });
+  expect(messages).toContainEqual(expect.objectContaining({ type: "timeoutNow", to: "n2" }));
+});
