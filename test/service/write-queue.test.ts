@@ -175,17 +175,25 @@ test("a write that was withdrawn does not delay the writes to a new leader", () 
   expect(seen.sent).toEqual(["lost", "next"]);
 });
 
-test("writes are late if they fail after half a request timeout, or wait a whole one", () => {
-  const { queue, seen, add, runFor } = setUp();
+test("writes are late while the oldest has waited for half a request timeout", () => {
+  const { queue, seen, add, runFor, deliverAfter } = setUp();
   add("first", WINDOW_BYTES);
-  const [hasty, patient] = ["hasty", "patient"].map((name) => add(name, 10));
+  const hasty = add("hasty", 10);
   add("last", 10);
   runFor(2_400);
   queue.withdraw(hasty);
-  runFor(100);
-  queue.withdraw(patient);
-  runFor(3_300);
-  expect(seen.lateAt).toEqual([2_500, 5_000, 5_500]);
+  deliverAfter(1_200);
+  runFor(5_000);
+  expect(seen.lateAt).toEqual([2_500, 3_000, 3_500]);
+});
+
+test("a write that delays no other write is late only once, when its request ends", () => {
+  const { queue, seen, add, runFor } = setUp();
+  const ticket = add("large", WINDOW_BYTES, 5_000);
+  runFor(5_000);
+  queue.withdraw(ticket);
+  runFor(10_000);
+  expect(seen.lateAt).toEqual([5_000]);
 });
 
 test.each([

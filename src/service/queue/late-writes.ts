@@ -1,7 +1,9 @@
 /**
- * Decides whether a node's writes are *late*, which can make the leader hand over. A client chooses
- * its own timeout, so a write that times out soon proves nothing. It counts only if such writes add
- * up to a large part of the load.
+ * Decides whether a node's writes are *late*, which can make the leader hand over. They are late if
+ * the oldest one has waited for half of the default request timeout.
+ *
+ * No write waits that long if all clients have short timeouts, however slow the link is. So writes
+ * are also late if a large part of the load leaves the queue unsent.
  */
 import type { Timeouts } from "../../lib/timeouts.ts";
 
@@ -36,14 +38,9 @@ export class LateWrites {
     if (this.#unsentBytes >= this.#unsentBytesMax) this.#report(now);
   }
 
-  /** A write has failed before it has crossed the network. */
-  onFailed(addedAt: number, now: number): void {
+  /** The oldest write that has not crossed the network entered the queue at `addedAt`. */
+  onOldest(addedAt: number, now: number): void {
     if (now - addedAt >= this.#timeouts.requestMs / 2) this.#report(now);
-  }
-
-  /** A write is still waiting or in transit, and others wait behind it. */
-  onBlocking(since: number, now: number): void {
-    if (now - since >= this.#timeouts.requestMs) this.#report(now);
   }
 
   #report(now: number): void {

@@ -89,8 +89,6 @@ export class WriteQueue {
   readonly #sent = new TransientSet<Ticket>();
   /** No write in transit was sent before this time. */
   #oldestSentAt = 0;
-  /** How long the last call to the leader took. */
-  #forwardMs = 0;
   #isPolling = false;
   #isDeferred = false;
 
@@ -144,11 +142,10 @@ export class WriteQueue {
     const now = this.#deps.clock.now();
     if (this.#sent.has(ticket)) {
       this.#noteDeliveries();
-      if (this.#sent.has(ticket)) this.#late.onFailed(ticket.addedAt, now);
       this.#startPolling();
     }
+    this.#checkOldest(now);
     if (!this.#leave(ticket)) return false;
-    this.#late.onFailed(ticket.addedAt, now);
     this.#late.onUnsent(ticket.bytes, now);
     return true;
   }
@@ -186,7 +183,6 @@ export class WriteQueue {
   /** The entries of an earlier leader may never arrive. */
   #onLeaderChange(): void {
     for (const ticket of this.#sent) this.#release(ticket);
-    this.#forwardMs = 0;
     this.#window.onDrained();
     this.#dispatchSoon();
   }
@@ -262,11 +258,9 @@ export class WriteQueue {
 
   /** A write is forwarded at most one hop: the receiver replies even if it is not the leader. */
   async #forward(leader: NodeId, batch: readonly Ticket[]): Promise<void> {
-    const { calls, clock, callTimeoutMs } = this.#deps;
-    const startedAt = clock.now();
+    const { calls, callTimeoutMs } = this.#deps;
     const commands = batch.map(({ write }) => write.command);
     const reply = await calls.forward(leader, commands, callTimeoutMs).catch(asCallError);
-    if (leader === this.#deps.leaders.leader) this.#forwardMs = clock.now() - startedAt;
     for (const [at, ticket] of batch.entries()) {
       if (reply instanceof PeerCallError) this.#onReply(ticket, reply);
       else if (reply.type === "refused") this.#onReply(ticket, reply.reason);
@@ -280,11 +274,16 @@ export class WriteQueue {
     ticket.write.onReply(reply, ticket);
   }
 
+  #checkOldest(now: number): void {
+    const [oldest] = this.#sent.size > 0 ? this.#sent : this.#waiting;
+    if (oldest !== undefined) this.#late.onOldest(oldest.addedAt, now);
+  }
+
+  /** Whether the oldest write in transit stays unreceived by the leader. */
   get #forwardsSlowly(): boolean {
     const { clock, timeouts } = this.#deps;
-    const now = clock.now();
-    const unanswered = [...this.#sent].find(({ index }) => index === null);
-    return Math.max(this.#forwardMs, now - (unanswered?.sentAt ?? now)) >= timeouts.congestionMs;
+    const [oldest] = this.#sent;
+    return oldest?.index === null && clock.now() - oldest.sentAt >= timeouts.congestionMs;
   }
 
   #startPolling(): void {
@@ -301,12 +300,10 @@ export class WriteQueue {
     this.#noteDeliveries();
     this.#dispatch();
     const now = this.#deps.clock.now();
-    const [oldestWaiting] = this.#waiting;
-    const [oldestSent] = this.#sent;
-    if (oldestSent === undefined) return;
-    if (oldestSent.write.deadline <= now) this.#startPolling();
-    if (oldestWaiting !== undefined)
-      this.#late.onBlocking(Math.min(oldestWaiting.addedAt, oldestSent.sentAt), now);
+    const [oldest] = this.#sent;
+    if (oldest !== undefined && oldest.write.deadline <= now) this.#startPolling();
+    // A single large write that delays no other write is no reason for a handover.
+    if (this.#waiting.size > 0) this.#checkOldest(now);
   }
 
   #noteDeliveries(): void {
