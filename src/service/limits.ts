@@ -22,6 +22,8 @@ export interface ServiceLimits {
   readonly requestsPerSecond: number | null;
   /** How long an idle session token stays valid. Defaults to 5 minutes. */
   readonly sessionMs?: number;
+  /** Whether this node hands over the leadership if its disk lags. Defaults to true. */
+  readonly slowDiskHandover?: boolean;
   /** Whether this node hands over the leadership if its link is slow. Defaults to true. */
   readonly slowLinkHandover?: boolean;
   /** Overrides some of the default limits on watches. */

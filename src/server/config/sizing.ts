@@ -155,6 +155,7 @@ export function serviceSettings(config: Config, diskBytes: () => number) {
     valueBytesMax: valueBytes,
     requestsPerSecond: clientRequests,
     sessionMs: config.authTokenTtl * 1_000,
+    slowDiskHandover: config.slowDiskHandover,
     slowLinkHandover: config.slowLinkHandover,
     // Adds 10 %, because one client may use only 10/11 of the total: see lib/fair-shares.ts.
     watches: { watchersMax: config.clientWatches + Math.ceil(config.clientWatches / 10) },

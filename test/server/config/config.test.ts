@@ -78,6 +78,7 @@ test("the defaults configure a single node on loopback", () => {
     heartbeatMs: 100,
     electionMs: 500,
     leaseDrift: null,
+    slowDiskHandover: true,
     slowLinkHandover: true,
     snapshotEntries: 100_000,
     snapshotBytes: 64 * 1024 * 1024,

@@ -153,6 +153,12 @@ export const timing = {
       .regex(/^(off|[1-9]|[1-4]\d|50)$/, "use off, or a whole number from 1 to 50")
       .transform((text) => (text === "off" ? null : Number(text))),
   },
+  slowDiskHandover: {
+    value: "bool",
+    help: "Let this node hand over the leadership if its disk is much slower than the others.",
+    byDefault: "true",
+    parse: booleanValue(),
+  },
   slowLinkHandover: {
     value: "bool",
     help: "Let this node hand over the leadership if its slow link makes writes late.",
