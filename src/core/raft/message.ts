@@ -85,7 +85,10 @@ export type MessageBody =
       readonly type: "heartbeatResponse";
       readonly readSeq: number;
       readonly promise?: LeasePromise | undefined;
-      /** The last index at which the follower's log matches the leader's, durable or not. */
+      /**
+       * The last index at which the follower's log matches the leader's, durable or not. 0.13.0
+       * omits it until it knows the release of the leader.
+       */
       readonly receivedIndex?: Index | undefined;
     }
   /** The response of a recovering node to a heartbeat (recovering.ts). */
