@@ -3,7 +3,7 @@
  * traffic counters and 100 prefix quotas cost a put.
  */
 import { QuorateClient } from "../src/client/index.ts";
-import { Traffic } from "../src/service/cluster/traffic.ts";
+import { Traffic } from "../src/service/statistics/traffic.ts";
 import type { Key } from "../src/core/kv/mvcc/key.ts";
 import { Keyspace } from "../src/core/kv/mvcc/keyspace.ts";
 import { exceededQuota } from "../src/core/kv/prefix-growth.ts";

@@ -1,7 +1,7 @@
 /** The note of `quorate du` on what fills the quota, including data that belongs to no prefix. */
 import type { Caller } from "../client/caller.ts";
 import { describeParts, type UsedParts } from "../core/kv/used-parts.ts";
-import { QUOTA_WARNING_RATIO } from "../service/cluster/space-warning.ts";
+import { QUOTA_WARNING_RATIO } from "../service/space/space-warning.ts";
 import { warn } from "./session.ts";
 import { formatSize } from "./units.ts";
 

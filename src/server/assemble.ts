@@ -4,9 +4,9 @@ import { EventEmitter } from "node:events";
 import { newClusterIds } from "./bootstrap/cluster-ids.ts";
 import { canRebuild } from "./bootstrap/diagnosis/at-start.ts";
 import { newIncarnation, ownPeerUrl } from "./bootstrap/local-identity.ts";
-import { baseFormatRaiser } from "../service/cluster/format-upgrade.ts";
-import { wallClockLogger } from "../service/cluster/wall-clock.ts";
-import { LeaderWatch } from "../service/cluster/leader-watch.ts";
+import { baseFormatRaiser } from "../service/upkeep/format-upgrade.ts";
+import { wallClockLogger } from "../service/upkeep/wall-clock.ts";
+import { LeaderWatch } from "../service/leader/leader-watch.ts";
 import type { Config } from "./config/config.ts";
 import {
   followCpuLimit,

@@ -1,7 +1,7 @@
 /** The components of an open node. */
 import type { LocalIdentity } from "./bootstrap/local-identity.ts";
-import type { LeaderWatch } from "../service/cluster/leader-watch.ts";
-import type { Peers } from "../service/cluster/peers.ts";
+import type { LeaderWatch } from "../service/leader/leader-watch.ts";
+import type { Peers } from "../service/peers/peers.ts";
 import type { KvResult, KvStore } from "../core/kv/store.ts";
 import type { PeerRegistry } from "../core/driver/identity.ts";
 import type { OpenNode } from "../core/driver/open-node.ts";

@@ -1,13 +1,13 @@
 /** Handles requests from peers, including those that arrive before Raft has started. */
 import { finalStatusHandler } from "./bootstrap/swap/status.ts";
-import { JoinHandler } from "../service/cluster/join-handler.ts";
+import { JoinHandler } from "../service/members/join-handler.ts";
 import {
   acceptForward,
   acceptMembershipRequest,
   acceptRead,
-} from "../service/cluster/leader-rpc.ts";
-import type { PeerVerifier } from "../service/cluster/peer-verifier.ts";
-import type { SelfReport } from "../service/cluster/self-report.ts";
+} from "../service/leader/leader-rpc.ts";
+import type { PeerVerifier } from "../service/peers/peer-verifier.ts";
+import type { SelfReport } from "../service/reports/self-report.ts";
 import { memberOf } from "../core/raft/membership.ts";
 import type { CallRefused, IdentityClaim } from "../net/peer/wire/call-schemas.ts";
 import type { Sender } from "../net/peer/wire/identity.ts";

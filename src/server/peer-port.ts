@@ -1,9 +1,9 @@
 /** Sets up the peer port: the admission checks and the request handlers. */
-import { createPeerAdmission } from "../service/cluster/admission.ts";
+import { createPeerAdmission } from "../service/peers/admission.ts";
 import { withFlagsOf } from "./config/etcd/translate.ts";
-import { clusterMismatchMessage } from "../service/cluster/cluster-mismatch.ts";
-import { PeerVerifier } from "../service/cluster/peer-verifier.ts";
-import { provesRollback } from "../service/cluster/rollback-detection.ts";
+import { clusterMismatchMessage } from "../service/peers/cluster-mismatch.ts";
+import { PeerVerifier } from "../service/peers/peer-verifier.ts";
+import { provesRollback } from "../service/peers/rollback-detection.ts";
 import { FORMAT } from "../core/kv/format.ts";
 import { memberOf } from "../core/raft/membership.ts";
 import type { IdentityClaim } from "../net/peer/wire/call-schemas.ts";

@@ -1,6 +1,6 @@
 /** The outgoing connections of a node to its peers. */
 import { EventEmitter } from "node:events";
-import { Peers } from "../service/cluster/peers.ts";
+import { Peers } from "../service/peers/peers.ts";
 import type { Random } from "../lib/random.ts";
 import type { NodeId } from "../core/raft/types.ts";
 import type { IdentityClaim, HelloReply } from "../net/peer/wire/call-schemas.ts";

@@ -6,7 +6,7 @@ import { QUARANTINE_FILE } from "../core/driver/identity.ts";
 import { byteString, byteStringToBytes } from "../lib/bytes.ts";
 import { printable } from "../lib/text.ts";
 import type { Gate } from "../service/gate.ts";
-import { type MemberDigests, DivergenceCheck } from "../service/cluster/divergence.ts";
+import { type MemberDigests, DivergenceCheck } from "../service/consistency/divergence.ts";
 import { replaceFile } from "../core/storage/disk.ts";
 import type { NodeComponents } from "./components.ts";
 import type { Context } from "./context.ts";

@@ -19,7 +19,7 @@ import { nodeDirectoryOf } from "./bootstrap/directory/data-directory.ts";
 import { choosePorts } from "./bootstrap/choose-ports.ts";
 import { listen, reserveAddresses, attachTlsOptions } from "./bootstrap/listen.ts";
 import { checkPortsOfNewMember } from "./bootstrap/new-member-ports.ts";
-import { ROLLBACK_REASON } from "../service/cluster/rollback-detection.ts";
+import { ROLLBACK_REASON } from "../service/peers/rollback-detection.ts";
 import { STOP_NOTICE_MS } from "./config/sizing.ts";
 import type { RunningServer } from "./process/lifetime.ts";
 import { Gate } from "../service/gate.ts";

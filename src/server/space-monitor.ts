@@ -3,7 +3,7 @@ import type { Jobs } from "../lib/jobs.nodejs.ts";
 import type { KvService, StoreStatus } from "../service/kv-service.ts";
 import { type ChildUsage, totalOf } from "../core/kv/mvcc/usage.ts";
 import { quotedName } from "../service/auth/names.ts";
-import { isQuotaNearlyFull, spaceWarning } from "../service/cluster/space-warning.ts";
+import { isQuotaNearlyFull, spaceWarning } from "../service/space/space-warning.ts";
 import { HEADROOM_CHECK_INTERVAL_MS, type Headroom } from "../core/storage/headroom.ts";
 import type { EventLog } from "./monitoring/event-log.ts";
 import type { Log } from "./process/log.ts";

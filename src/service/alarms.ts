@@ -1,6 +1,6 @@
 /** Lists, raises and disarms the alarms of the cluster. See kv/alarms.ts. */
-import type { ReadBarrier } from "./cluster/read-barrier.ts";
-import { QUOTA_WARNING_RATIO } from "./cluster/space-warning.ts";
+import type { ReadBarrier } from "./leader/read-barrier.ts";
+import { QUOTA_WARNING_RATIO } from "./space/space-warning.ts";
 import { activeAlarms, type AlarmChange, type RaisedAlarm } from "../core/kv/alarms.ts";
 import { encodeCommand } from "../core/kv/commands/command.ts";
 import { FIXED_RULES } from "../core/kv/rules.ts";

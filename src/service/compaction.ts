@@ -11,8 +11,8 @@ import type { Jobs } from "../lib/jobs.nodejs.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import type { Call } from "../net/request/call.ts";
 import { waitForFirstSlice } from "../net/request/slices.ts";
-import type { LeaderWatch } from "./cluster/leader-watch.ts";
-import type { HistoryLimits } from "./cluster/member-settings.ts";
+import type { LeaderWatch } from "./leader/leader-watch.ts";
+import type { HistoryLimits } from "./reports/member-settings.ts";
 import { type CompactionPolicy, compactionSchedule } from "./auto-compaction.ts";
 
 export interface CompactionDeps {

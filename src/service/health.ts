@@ -2,8 +2,8 @@
  * Decides whether this node is healthy. The readiness checks, the responses of `/health`, `/livez`
  * and `/readyz`, and their counts all come from here. The APIs only route requests to it.
  */
-import { READS_TIME_OUT } from "./cluster/read-probe.ts";
-import { spaceWarning } from "./cluster/space-warning.ts";
+import { READS_TIME_OUT } from "./lag/read-probe.ts";
+import { spaceWarning } from "./space/space-warning.ts";
 import { hasAlarm } from "../core/kv/alarms.ts";
 import type { KvStore } from "../core/kv/store.ts";
 import type { Scheduler } from "../lib/scheduler.ts";

@@ -6,7 +6,7 @@ import type { RaftNode } from "../core/driver/node.ts";
 import type { ProposalRefusal } from "../core/raft/message.ts";
 import type { Position, Term } from "../core/raft/types.ts";
 import type { Jobs } from "../lib/jobs.nodejs.ts";
-import type { LeaderWatch } from "./cluster/leader-watch.ts";
+import type { LeaderWatch } from "./leader/leader-watch.ts";
 
 export interface ExpiryDeps {
   readonly node: Pick<RaftNode<unknown>, "submit" | "whenApplied" | "clusterTime">;

@@ -1,5 +1,5 @@
 /** Reports where the space of the store goes: the largest prefixes, and the use of their quotas. */
-import type { ReadBarrier } from "./cluster/read-barrier.ts";
+import type { ReadBarrier } from "./leader/read-barrier.ts";
 import { FIRST_KEY, type Key } from "../core/kv/mvcc/key.ts";
 import type { IncrementalRead } from "../core/kv/mvcc/range.ts";
 import { type Child, type ChildUsage, endOf, totalOf } from "../core/kv/mvcc/usage.ts";

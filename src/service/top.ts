@@ -1,12 +1,12 @@
 /** The busiest prefixes and clients of the whole cluster, combined from all members' counters. */
-import type { ReadBarrier } from "./cluster/read-barrier.ts";
+import type { ReadBarrier } from "./leader/read-barrier.ts";
 import {
   addressOf,
   byRequests,
   type Traffic,
   type TrafficGroup,
   TrafficTable,
-} from "./cluster/traffic.ts";
+} from "./statistics/traffic.ts";
 import { FIRST_KEY } from "../core/kv/mvcc/key.ts";
 import type { Clock } from "../lib/clock.ts";
 import { memoizeFor } from "../lib/memoize.ts";

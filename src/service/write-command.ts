@@ -8,7 +8,7 @@ import { ServiceError } from "../net/request/errors.ts";
 import { workingMemoryBytes } from "../net/request/limits.ts";
 import { inSlices, reserveBeyondEstimate, resultBytesMax } from "../net/request/slices.ts";
 import { type Propagation, SHORT_PROPAGATION_MS } from "./auth/propagation.ts";
-import type { ReadBarrier } from "./cluster/read-barrier.ts";
+import type { ReadBarrier } from "./leader/read-barrier.ts";
 import { returnedBytes } from "./estimates.ts";
 import type { Reads, WithExpiry } from "./reads.ts";
 import { noMemoryForResult, refusalError } from "./refusals.ts";

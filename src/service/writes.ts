@@ -19,11 +19,11 @@ import type { Term } from "../core/raft/types.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import { PeerCallError } from "../net/peer/sending/peer-link.ts";
 import { ServiceError } from "../net/request/errors.ts";
-import type { ReadBarrier } from "./cluster/read-barrier.ts";
-import { LeaderRequest, type LeaderRequestSteps, RETRY_MS } from "./cluster/leader-request.ts";
-import type { LeaderWatch } from "./cluster/leader-watch.ts";
-import type { Traffic } from "./cluster/traffic.ts";
-import type { ClientRequestStats } from "./cluster/client-request-stats.ts";
+import type { ReadBarrier } from "./leader/read-barrier.ts";
+import { LeaderRequest, type LeaderRequestSteps, RETRY_MS } from "./leader/leader-request.ts";
+import type { LeaderWatch } from "./leader/leader-watch.ts";
+import type { Traffic } from "./statistics/traffic.ts";
+import type { ClientRequestStats } from "./statistics/client-request-stats.ts";
 import {
   accessRefused,
   isAuthError,
@@ -33,7 +33,7 @@ import {
 } from "./refusals.ts";
 import type { Actor, Permissions } from "./auth/permissions.ts";
 import { validateReplayedResult } from "./idempotent-replay.ts";
-import { isRenewal } from "./cluster/renewal-commands.ts";
+import { isRenewal } from "./leader/renewal-commands.ts";
 import type { WriteLane } from "./queue/write-lane.ts";
 import type { ProposalResult, QueuedWrite, Ticket } from "./queue/write-queue.ts";
 

@@ -1,7 +1,7 @@
 /** The order in which nodes make backups, and the names of backups. */
 import { expect, test } from "vitest";
 import type { NodeId } from "../../src/core/raft/types.ts";
-import { clusterIdFromEtcdId } from "../../src/service/cluster/member-ids.nodejs.ts";
+import { clusterIdFromEtcdId } from "../../src/service/members/member-ids.nodejs.ts";
 import { backupName, clusterIdOfBackup, parseBackupName } from "../../src/backup/targets/target.ts";
 import { backupRankOf } from "../../src/backup/writing/archive-steps.ts";
 

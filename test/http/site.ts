@@ -15,7 +15,7 @@ import { createClientServer } from "../../src/http/server.ts";
 import { RequestStats } from "../../src/lib/request-stats.ts";
 import type { Listener } from "../../src/net/listener/listener.ts";
 import { Gate } from "../../src/service/gate.ts";
-import type { OverviewCollector } from "../../src/service/cluster/overview.ts";
+import type { OverviewCollector } from "../../src/service/statistics/overview.ts";
 import { Lab, type LabNode, type LabOptions } from "../service/lab.ts";
 import { createOverviews } from "../service/overviews.ts";
 import { closed, eventually } from "../support/until.ts";

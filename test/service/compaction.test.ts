@@ -5,7 +5,7 @@ import { TXN_LENGTH_MAX } from "../../src/core/kv/commands/operation.ts";
 import { KvStore } from "../../src/core/kv/store.ts";
 import { Guard } from "../../src/lib/guard.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
-import type { HistoryLimits } from "../../src/service/cluster/member-settings.ts";
+import type { HistoryLimits } from "../../src/service/reports/member-settings.ts";
 import { startCompaction } from "../../src/service/compaction.ts";
 import { ManualClock } from "../core/watch/fixtures.ts";
 import { keyFor, Lab, putOf, within } from "./lab.ts";

@@ -4,7 +4,7 @@ import { encodeCommand } from "../../src/core/kv/commands/command.ts";
 import { FORMAT, FORMAT_3 } from "../../src/core/kv/format.ts";
 import { KvStore } from "../../src/core/kv/store.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
-import { timeCommand } from "../../src/service/cluster/wall-clock.ts";
+import { timeCommand } from "../../src/service/upkeep/wall-clock.ts";
 import { startCompaction } from "../../src/service/compaction.ts";
 import { chunksOf, put, restored } from "../core/kv/fixtures.ts";
 import { ManualClock } from "../core/watch/fixtures.ts";

@@ -23,18 +23,18 @@ import {
   acceptForward,
   acceptMembershipRequest,
   acceptRead,
-} from "../../src/service/cluster/leader-rpc.ts";
+} from "../../src/service/leader/leader-rpc.ts";
 import { type Call, callWithTimeout } from "../../src/net/request/call.ts";
 import { KvService } from "../../src/service/kv-service.ts";
 import { type ServiceLimits, serviceLimits } from "../../src/service/limits.ts";
-import { LeaderWatch } from "../../src/service/cluster/leader-watch.ts";
+import { LeaderWatch } from "../../src/service/leader/leader-watch.ts";
 import type { ReadCall } from "../../src/net/request/call.ts";
 import { type NodeDisk, openNodeDisk } from "../../src/core/storage/disk.nodejs.ts";
 import type { StorageError } from "../../src/core/storage/storage-error.ts";
 import type { ForwardReply, MembershipRequest } from "../../src/net/peer/wire/call-schemas.ts";
 import { PEER_CALLS } from "../../src/net/peer/wire/peer-calls.ts";
 import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
-import { baseFormatRaiser } from "../../src/service/cluster/format-upgrade.ts";
+import { baseFormatRaiser } from "../../src/service/upkeep/format-upgrade.ts";
 import { sharedSettingsFor } from "../support/shared-settings.ts";
 import { eventually } from "../support/until.ts";
 import { Jobs } from "../../src/lib/jobs.nodejs.ts";

@@ -1,9 +1,9 @@
 /** Builds overviews for in-process nodes, which exchange their reports directly. */
 import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 import type { NodeId } from "../../src/core/raft/types.ts";
-import { MemberReports } from "../../src/service/cluster/member-reports.ts";
-import { OverviewCollector } from "../../src/service/cluster/overview.ts";
-import { SelfReport, type ProcessStatus } from "../../src/service/cluster/self-report.ts";
+import { MemberReports } from "../../src/service/reports/member-reports.ts";
+import { OverviewCollector } from "../../src/service/statistics/overview.ts";
+import { SelfReport, type ProcessStatus } from "../../src/service/reports/self-report.ts";
 import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
 import type { LabNode } from "./lab.ts";
 

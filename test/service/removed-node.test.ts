@@ -1,7 +1,7 @@
 /** Requests on a removed node fail promptly, with an accurate outcome. */
 import { afterEach, expect, test, vi } from "vitest";
 import { encodeCommand } from "../../src/core/kv/commands/command.ts";
-import { acceptForward } from "../../src/service/cluster/leader-rpc.ts";
+import { acceptForward } from "../../src/service/leader/leader-rpc.ts";
 import { ServiceError } from "../../src/net/request/errors.ts";
 import type { NodeId } from "../../src/core/raft/types.ts";
 import { failure, keyFor, Lab, type LabNode, putOf, within } from "./lab.ts";

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { UNGUARDED } from "../../src/lib/guard.ts";
 import { timeoutsFor } from "../../src/lib/timeouts.ts";
-import { LeaderWatch } from "../../src/service/cluster/leader-watch.ts";
+import { LeaderWatch } from "../../src/service/leader/leader-watch.ts";
 import { WriteQueue } from "../../src/service/queue/write-queue.ts";
 import { EventQueue } from "../verify/sim/events.ts";
 

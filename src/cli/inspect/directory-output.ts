@@ -6,7 +6,7 @@ import { warn } from "../session.ts";
 import type { LazyEntries } from "../../core/storage/entry-ranges.ts";
 import { isRecovering } from "../../core/raft/recovering.ts";
 import { decodeCommand } from "../../core/kv/commands/command.ts";
-import { roleOf } from "../../service/cluster/cluster-view.ts";
+import { roleOf } from "../../service/members/cluster-view.ts";
 import type { Inspection } from "../../server/bootstrap/inspect.ts";
 import { byteStringToBytes, MalformedError } from "../../lib/bytes.ts";
 import { decodeRecoveryRequest, type Entry } from "../../core/raft/entry.ts";

@@ -1,5 +1,5 @@
 /** The state that all handlers share: the service, and this node's identity in etcd's terms. */
-import { etcdClusterId, memberIdOf } from "../../service/cluster/member-ids.nodejs.ts";
+import { etcdClusterId, memberIdOf } from "../../service/members/member-ids.nodejs.ts";
 import { isUnstartedMember, peerUrlsOf } from "../../core/raft/change.ts";
 import type { Configuration, Member, NodeId, Profile } from "../../core/raft/types.ts";
 import type { Gate } from "../../service/gate.ts";

@@ -3,9 +3,9 @@ import {
   addMemberChange,
   peerUrlChange,
   memberChangeByName,
-} from "../../service/cluster/member-changes.ts";
-import { distinctNodeId, nodeIdFromPeerUrl } from "../../service/cluster/member-names.ts";
-import { newMemberId } from "../../service/cluster/member-ids.nodejs.ts";
+} from "../../service/members/member-changes.ts";
+import { distinctNodeId, nodeIdFromPeerUrl } from "../../service/members/member-names.ts";
+import { newMemberId } from "../../service/members/member-ids.nodejs.ts";
 import type { Handlers } from "./exchange.ts";
 import { etcdError } from "./errors.ts";
 import { type RpcError } from "../../net/grpc/status.ts";

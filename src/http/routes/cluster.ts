@@ -1,6 +1,6 @@
 /** Routes that show and change the members and the leader. They work on any node. */
 import { z } from "zod";
-import type { MemberView } from "../../service/cluster/cluster-view.ts";
+import type { MemberView } from "../../service/members/cluster-view.ts";
 import { ServiceError } from "../../net/request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import {
@@ -10,8 +10,8 @@ import {
   peerUrlChange,
   memberChangeByName,
   MEMBER_PATTERNS,
-} from "../../service/cluster/member-changes.ts";
-import type { MemberChanges } from "../../service/cluster/members.ts";
+} from "../../service/members/member-changes.ts";
+import type { MemberChanges } from "../../service/members/members.ts";
 import { type Code, noRoute, invalidParam } from "../errors.ts";
 import {
   COMMON_ERRORS,

@@ -1,7 +1,7 @@
 /** `Quorate-Confirm`, with which a client learns that its copy of the watched keys is current. */
 import type { IncomingHttpHeaders } from "node:http";
 import type { RequestScope } from "../../net/request/scope.ts";
-import type { SharedRead } from "../../service/cluster/shared-read.ts";
+import type { SharedRead } from "../../service/leader/shared-read.ts";
 import { invalidParam } from "../errors.ts";
 import type { SseSink } from "./sse-sink.ts";
 

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { ServiceError } from "../../net/request/errors.ts";
 import type { Gate } from "../../service/gate.ts";
-import type { Overview, MemberOverview } from "../../service/cluster/overview.ts";
+import type { Overview, MemberOverview } from "../../service/statistics/overview.ts";
 import { COMMON_ERRORS, AUTH_ERRORS, component, json } from "../openapi/common.ts";
 import { historySince } from "../openapi/responses.ts";
 import { serializeTime } from "./history.ts";

@@ -3,7 +3,7 @@ import type { Alarm } from "../../core/kv/alarms.ts";
 import { NO_QUOTA } from "../../core/kv/state.ts";
 import type { Gate } from "../../service/gate.ts";
 import type { KvService } from "../../service/kv-service.ts";
-import type { Overview } from "../../service/cluster/overview.ts";
+import type { Overview } from "../../service/statistics/overview.ts";
 import { COMMON_ERRORS, AUTH_ERRORS, json } from "../openapi/common.ts";
 import { jsonResponse } from "../responses.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";

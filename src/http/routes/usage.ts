@@ -1,7 +1,7 @@
 /** Routes that show what fills and loads the cluster, and that limit prefixes. */
 import { z } from "zod";
 import { byteStringToText } from "../../lib/buffer.nodejs.ts";
-import { addressOf, type TrafficGroup, WINDOW_MS } from "../../service/cluster/traffic.ts";
+import { addressOf, type TrafficGroup, WINDOW_MS } from "../../service/statistics/traffic.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
 import type { Child, Usage } from "../../core/kv/mvcc/usage.ts";
 import type { PrefixQuotaChange } from "../../core/kv/prefix-quotas.ts";

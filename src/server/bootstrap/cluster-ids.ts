@@ -3,7 +3,7 @@ import { createHash, randomBytes } from "node:crypto";
 import type { NodeIdentity } from "../../core/driver/identity.ts";
 import type { ClusterIds } from "../../core/kv/format.ts";
 import type { NodeId } from "../../core/raft/types.ts";
-import { embedsEtcdId } from "../../service/cluster/member-ids.nodejs.ts";
+import { embedsEtcdId } from "../../service/members/member-ids.nodejs.ts";
 import type { Config } from "../config/config.ts";
 
 const CLUSTER_ID_LENGTH = 16;

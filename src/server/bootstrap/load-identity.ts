@@ -4,7 +4,7 @@ import {
   hexId,
   idsOfSingleMemberCluster,
   embedsEtcdId,
-} from "../../service/cluster/member-ids.nodejs.ts";
+} from "../../service/members/member-ids.nodejs.ts";
 import { truncatedProfile } from "../../core/raft/profile.ts";
 import { peerUrlsOf } from "../../core/raft/change.ts";
 import type { Config } from "../config/config.ts";

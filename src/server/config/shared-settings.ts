@@ -1,5 +1,5 @@
 /** The settings that a node reports to the other members, because they affect the whole cluster. */
-import type { SharedSettings } from "../../service/cluster/member-settings.ts";
+import type { SharedSettings } from "../../service/reports/member-settings.ts";
 import type { Config } from "./config.ts";
 import { defaultQuotaBytes } from "./memory.ts";
 import { historyBytesMax, quotaBytes } from "./sizing.ts";

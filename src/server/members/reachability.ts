@@ -3,7 +3,7 @@ import type { Config } from "../config/config.ts";
 import type { Jobs } from "../../lib/jobs.nodejs.ts";
 import { urlHostname } from "../../lib/tls.nodejs.ts";
 import type { NodeId } from "../../core/raft/types.ts";
-import type { MemberView } from "../../service/cluster/cluster-view.ts";
+import type { MemberView } from "../../service/members/cluster-view.ts";
 import type { NodeComponents } from "../components.ts";
 import type { EventLog } from "../monitoring/event-log.ts";
 import { formatAddress, isLoopback } from "../config/values.ts";

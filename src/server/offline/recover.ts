@@ -32,7 +32,7 @@ import { adviceFor } from "../bootstrap/diagnosis/advice.ts";
 import { decide } from "../bootstrap/diagnosis/decision.ts";
 import { type DirectoryReport, lastOf, readDirectory } from "../bootstrap/diagnosis/report.ts";
 import { replaceLog } from "./replace-log.ts";
-import { timeCommand } from "../../service/cluster/wall-clock.ts";
+import { timeCommand } from "../../service/upkeep/wall-clock.ts";
 import { revisionBumpEntry } from "./restore.ts";
 
 /** The result of a recovery. */

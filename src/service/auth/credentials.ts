@@ -9,7 +9,7 @@ import type { Timeouts } from "../../lib/timeouts.ts";
 import type { RaftNode } from "../../core/driver/node.ts";
 import { callWithTimeout } from "../../net/request/call.ts";
 import { asServiceError, ServiceError, SignInTimeoutError } from "../../net/request/errors.ts";
-import type { ReadBarrier } from "../cluster/read-barrier.ts";
+import type { ReadBarrier } from "../leader/read-barrier.ts";
 import { hashForEtcd, hashToken } from "./secrets.nodejs.ts";
 import type { Cancellation } from "./password-queue.ts";
 import { type Password, Passwords } from "./passwords.ts";

@@ -11,7 +11,7 @@ import { membersOf } from "../../core/raft/membership.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
 import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
-import type { LeaderWatch } from "../cluster/leader-watch.ts";
+import type { LeaderWatch } from "../leader/leader-watch.ts";
 
 export interface PropagationDeps {
   readonly node: Pick<RaftNode<unknown>, "currentMembers">;

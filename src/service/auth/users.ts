@@ -12,7 +12,7 @@ import {
 import type { KvStore } from "../../core/kv/store.ts";
 import { type Call, userOf, withNewDeadline } from "../../net/request/call.ts";
 import { asServiceError, ServiceError } from "../../net/request/errors.ts";
-import type { ReadBarrier } from "../cluster/read-barrier.ts";
+import type { ReadBarrier } from "../leader/read-barrier.ts";
 import { accessRefused, refusalError } from "../refusals.ts";
 import type { Authenticator, AuthenticatorDeps } from "./credentials.ts";
 import { tokenId } from "./names.ts";

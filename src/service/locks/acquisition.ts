@@ -12,7 +12,7 @@ import type { KvStore } from "../../core/kv/store.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Call } from "../../net/request/call.ts";
 import { ServiceError } from "../../net/request/errors.ts";
-import type { LagMonitor } from "../cluster/lag-monitor.ts";
+import type { LagMonitor } from "../lag/lag-monitor.ts";
 import { behindError, needsSignIn } from "../refusals.ts";
 import {
   keyCompare,

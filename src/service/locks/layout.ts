@@ -11,7 +11,7 @@ import type { LeaseChoice, Operation } from "../../core/kv/commands/operation.ts
 import type { SuccessResult } from "../../core/kv/commands/result.ts";
 import type { KeyValue } from "../../core/kv/mvcc/version.ts";
 import { ServiceError } from "../../net/request/errors.ts";
-import { LOCKS_PREFIX as PREFIX, OWNER_BYTES_MAX } from "../cluster/renewal-commands.ts";
+import { LOCKS_PREFIX as PREFIX, OWNER_BYTES_MAX } from "../leader/renewal-commands.ts";
 import { findHeldSince, findHolder, type HolderStore } from "./holder.ts";
 import { QUEUE_KEYS_MAX, readQueue } from "./queues.ts";
 

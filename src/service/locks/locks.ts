@@ -5,7 +5,7 @@
  * holder.
  */
 import type { Actor } from "../auth/permissions.ts";
-import type { ReadBarrier } from "../cluster/read-barrier.ts";
+import type { ReadBarrier } from "../leader/read-barrier.ts";
 import { AGAIN, ENDED, type LockRenewal } from "../renewals/local-renewals.ts";
 import type { Renewer } from "../renewals/renewer.ts";
 import type { TermLimit } from "../writes.ts";

@@ -19,8 +19,8 @@ import { TransientSet } from "../../lib/transient-map.ts";
 import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
 import { FORWARD_COUNT_MAX } from "../../net/peer/wire/protocol.ts";
-import { CallSlots } from "../cluster/call-slots.ts";
-import type { LeaderWatch } from "../cluster/leader-watch.ts";
+import { CallSlots } from "../leader/call-slots.ts";
+import type { LeaderWatch } from "../leader/leader-watch.ts";
 import { LateWrites } from "./late-writes.ts";
 import { WriteWindow } from "./write-window.ts";
 

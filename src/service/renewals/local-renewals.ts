@@ -17,8 +17,8 @@ import type { Renewal, RenewalReply } from "../../net/peer/wire/renewal-schemas.
 import type { Call } from "../../net/request/call.ts";
 import { asServiceError } from "../../net/request/errors.ts";
 import type { Actor, Permissions } from "../auth/permissions.ts";
-import type { LeaderWatch } from "../cluster/leader-watch.ts";
-import type { Traffic } from "../cluster/traffic.ts";
+import type { LeaderWatch } from "../leader/leader-watch.ts";
+import type { Traffic } from "../statistics/traffic.ts";
 import type { TermLimit, Writer } from "../writes.ts";
 
 type LockTarget = Extract<Renewal["target"], { readonly type: "lock" }>;

@@ -5,7 +5,7 @@ import type { Timeouts } from "../../lib/timeouts.ts";
 import { asCallError, PeerCallError } from "../../net/peer/sending/peer-link.ts";
 import type { PeerCalls } from "../../net/peer/wire/peer-calls.ts";
 import type { Renewal, RenewalReply } from "../../net/peer/wire/renewal-schemas.ts";
-import { LeaderCalls, type LeaderCallsDeps } from "../cluster/leader-calls.ts";
+import { LeaderCalls, type LeaderCallsDeps } from "../leader/leader-calls.ts";
 import { AGAIN } from "./local-renewals.ts";
 
 export interface RemoteRenewalsDeps extends Omit<LeaderCallsDeps, "calls"> {

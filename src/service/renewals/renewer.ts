@@ -21,9 +21,9 @@ import type {
 import type { Call } from "../../net/request/call.ts";
 import { ERROR_DEFINITIONS, ServiceError } from "../../net/request/errors.ts";
 import type { Permissions } from "../auth/permissions.ts";
-import { LeaderRequest, RETRY_MS } from "../cluster/leader-request.ts";
-import type { LeaderWatch } from "../cluster/leader-watch.ts";
-import type { ReadBarrier } from "../cluster/read-barrier.ts";
+import { LeaderRequest, RETRY_MS } from "../leader/leader-request.ts";
+import type { LeaderWatch } from "../leader/leader-watch.ts";
+import type { ReadBarrier } from "../leader/read-barrier.ts";
 import { AGAIN, LocalRenewals, type LocalRenewalsDeps } from "./local-renewals.ts";
 import { type RemoteReply, RemoteRenewals, type RemoteRenewalsDeps } from "./remote-renewals.ts";
 import { RenewalTurns } from "./renewal-turns.ts";

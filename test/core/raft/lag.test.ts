@@ -1,7 +1,7 @@
 /** The lag of a member, and its use in the safety check of membership changes. */
 import { describe, expect, test } from "vitest";
 import { Lag } from "../../../src/core/raft/lag.ts";
-import { memberChangeByName } from "../../../src/service/cluster/member-changes.ts";
+import { memberChangeByName } from "../../../src/service/members/member-changes.ts";
 import { Prng } from "../../support/prng.ts";
 import { ELECTION_MS, TestLeader } from "./test-leader.ts";
 

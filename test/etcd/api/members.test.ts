@@ -1,12 +1,12 @@
 /** etcd's membership API, on in-process nodes. */
 import { createHash } from "node:crypto";
 import { afterEach, expect, test } from "vitest";
-import { JoinHandler } from "../../../src/service/cluster/join-handler.ts";
+import { JoinHandler } from "../../../src/service/members/join-handler.ts";
 import {
   clusterIdFromEtcdId,
   etcdClusterId,
   memberIdOf,
-} from "../../../src/service/cluster/member-ids.nodejs.ts";
+} from "../../../src/service/members/member-ids.nodejs.ts";
 import { Backend } from "../../../src/etcd/api/backend.ts";
 import { clusterHandlers } from "../../../src/etcd/api/cluster.ts";
 import { maintenanceHandlers } from "../../../src/etcd/api/maintenance.ts";

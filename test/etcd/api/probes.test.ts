@@ -1,6 +1,6 @@
 /** The probes, the version and the health service of `quorate etcd`. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { idsOfSingleMemberCluster } from "../../../src/service/cluster/member-ids.nodejs.ts";
+import { idsOfSingleMemberCluster } from "../../../src/service/members/member-ids.nodejs.ts";
 import { Auth } from "../../../src/etcd/proto/etcd_pb.ts";
 import { Health } from "../../../src/etcd/proto/health_pb.ts";
 import { bcrypt } from "../../../src/service/auth/bcrypt.nodejs.ts";

@@ -1,7 +1,7 @@
 /** Exceptions in request timers and callbacks, which run outside any request scope. */
 import { expect, onTestFinished, test, vi } from "vitest";
-import { readIndexCalls } from "../../../src/service/cluster/leader-calls.ts";
-import { LeaderWatch } from "../../../src/service/cluster/leader-watch.ts";
+import { readIndexCalls } from "../../../src/service/leader/leader-calls.ts";
+import { LeaderWatch } from "../../../src/service/leader/leader-watch.ts";
 import { Guard } from "../../../src/lib/guard.ts";
 import { nodeClock } from "../../../src/lib/clock.nodejs.ts";
 import { Scheduler } from "../../../src/lib/scheduler.ts";

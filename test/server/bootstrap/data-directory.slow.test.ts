@@ -8,7 +8,7 @@ import { inspect } from "../../../src/server/bootstrap/inspect.ts";
 import { retireEtcdData } from "../../../src/server/bootstrap/directory/member-directory.ts";
 import { waitUntilDurable, withLockedDisk } from "../../../src/server/bootstrap/offline-disk.ts";
 import { recover } from "../../../src/server/offline/recover.ts";
-import { clusterIdFromEtcdId } from "../../../src/service/cluster/member-ids.nodejs.ts";
+import { clusterIdFromEtcdId } from "../../../src/service/members/member-ids.nodejs.ts";
 import { writeBolt } from "../../../src/etcd/files/bolt-writer.ts";
 import { readIdentity, writeIdentity } from "../../../src/core/driver/identity.ts";
 import { ReadOnlyNodeDisk } from "../../../src/core/storage/disk.nodejs.ts";

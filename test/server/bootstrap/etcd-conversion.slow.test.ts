@@ -15,7 +15,7 @@ import { join } from "node:path";
 import { brotliDecompressSync } from "node:zlib";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { hasFlock } from "../../support/platform.ts";
-import { etcdClusterId, memberIdOf } from "../../../src/service/cluster/member-ids.nodejs.ts";
+import { etcdClusterId, memberIdOf } from "../../../src/service/members/member-ids.nodejs.ts";
 import { UNGUARDED } from "../../../src/lib/guard.ts";
 import { readIdentity } from "../../../src/core/driver/identity.ts";
 import { prepareDataDirectory } from "../../../src/server/bootstrap/directory/data-directory.ts";

@@ -7,7 +7,7 @@ import type { NodeId } from "../../../src/core/raft/types.ts";
 import type { NodeComponents } from "../../../src/server/components.ts";
 import type { Config } from "../../../src/server/config/config.ts";
 import { startMemberDiscovery } from "../../../src/server/members/moved-members.ts";
-import { Peers } from "../../../src/service/cluster/peers.ts";
+import { Peers } from "../../../src/service/peers/peers.ts";
 
 const [n1, n2, n3] = ["n1", "n2", "n3"] as [NodeId, NodeId, NodeId];
 

@@ -3,7 +3,7 @@ import type { RaftNode } from "../../../src/core/driver/node.ts";
 import type { PeerRegistry } from "../../../src/core/driver/identity.ts";
 import type { KvResult } from "../../../src/core/kv/store.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
-import { createPeerAdmission } from "../../../src/service/cluster/admission.ts";
+import { createPeerAdmission } from "../../../src/service/peers/admission.ts";
 import type { Sender } from "../../../src/net/peer/wire/identity.ts";
 import type { DiskCopies } from "./disk-copies.ts";
 import type { Receiver, SimNetwork } from "./network.ts";

@@ -23,8 +23,8 @@ import {
 import { type Headroom, HEADROOM_CHECK_INTERVAL_MS } from "../../../src/core/storage/headroom.ts";
 import { type Scrub, SCRUB_STEP_MS } from "../../../src/core/storage/scrub.ts";
 import type { Wal } from "../../../src/core/storage/wal.ts";
-import { baseFormatRaiser } from "../../../src/service/cluster/format-upgrade.ts";
-import { wallClockLogger } from "../../../src/service/cluster/wall-clock.ts";
+import { baseFormatRaiser } from "../../../src/service/upkeep/format-upgrade.ts";
+import { wallClockLogger } from "../../../src/service/upkeep/wall-clock.ts";
 import type { Sender } from "../../../src/net/peer/wire/identity.ts";
 import { type DiskAge, DiskCopies } from "./disk-copies.ts";
 import { type CompleteOperation, SimDisk } from "./disk.ts";

@@ -17,14 +17,14 @@ import {
   acceptMembershipRequest,
   acceptRead,
   type LeaderNode,
-} from "../../../src/service/cluster/leader-rpc.ts";
+} from "../../../src/service/leader/leader-rpc.ts";
 import { sharedSettingsFor } from "../../support/shared-settings.ts";
 import type { NodeReport } from "../../../src/net/peer/wire/report-codec.ts";
-import { DivergenceCheck } from "../../../src/service/cluster/divergence.ts";
-import type { ConsistencyCheck } from "../../../src/service/cluster/consistency-check.ts";
+import { DivergenceCheck } from "../../../src/service/consistency/divergence.ts";
+import type { ConsistencyCheck } from "../../../src/service/consistency/consistency-check.ts";
 import { KvService } from "../../../src/service/kv-service.ts";
 import type { KvServiceDeps, ServedNode } from "../../../src/service/service-parts.ts";
-import { LeaderWatch } from "../../../src/service/cluster/leader-watch.ts";
+import { LeaderWatch } from "../../../src/service/leader/leader-watch.ts";
 import { PEER_CALLS, type PeerCalls } from "../../../src/net/peer/wire/peer-calls.ts";
 import { PeerCallError } from "../../../src/net/peer/sending/peer-link.ts";
 import { STREAMED_CALL_BYTES_MAX } from "../../../src/net/peer/wire/protocol.ts";

@@ -1,6 +1,6 @@
 /**
  * Converts between wall-clock time and cluster time, which orders the log but stops without a
- * leader. Leaders log their wall clocks (src/service/cluster/wall-clock.ts), and some of those are
+ * leader. Leaders log their wall clocks (src/service/upkeep/wall-clock.ts), and some of those are
  * wrong. Cluster time never runs faster than real time, which reveals them.
  *
  * A clock's offset is its wall time minus the cluster time. Each clock is checked against the next

@@ -5,7 +5,7 @@
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { embedsEtcdId } from "../../../service/cluster/member-ids.nodejs.ts";
+import { embedsEtcdId } from "../../../service/members/member-ids.nodejs.ts";
 import { BoltReader } from "../../../etcd/files/bolt-reader.ts";
 import type { EtcdPaths } from "../../../etcd/files/data-dir.ts";
 import { EtcdDatabase } from "../../../etcd/files/database.ts";

@@ -3,8 +3,8 @@ import {
   distinctNodeId,
   nodeIdFromPeerUrl,
   nodeIdFromName,
-} from "../../../service/cluster/member-names.ts";
-import { hexId } from "../../../service/cluster/member-ids.nodejs.ts";
+} from "../../../service/members/member-names.ts";
+import { hexId } from "../../../service/members/member-ids.nodejs.ts";
 import type { EtcdCluster } from "../../../etcd/files/data-dir.ts";
 import type { EtcdMember } from "../../../etcd/files/member-records.ts";
 import { normalizeOrigin } from "../../../lib/url.nodejs.ts";

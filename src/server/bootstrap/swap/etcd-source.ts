@@ -1,5 +1,5 @@
 /** Opens the files of a stopped etcd member read-only, as the input of the swap. */
-import { hexId } from "../../../service/cluster/member-ids.nodejs.ts";
+import { hexId } from "../../../service/members/member-ids.nodejs.ts";
 import {
   type EtcdCluster,
   type EtcdPaths,

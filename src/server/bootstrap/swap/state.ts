@@ -4,7 +4,7 @@
  */
 import { createHash, randomBytes } from "node:crypto";
 import { ETCD_POSITION } from "../../../backup/reading/backup-content.ts";
-import { clusterIdFromEtcdId } from "../../../service/cluster/member-ids.nodejs.ts";
+import { clusterIdFromEtcdId } from "../../../service/members/member-ids.nodejs.ts";
 import { SEGMENT_BYTES_MAX } from "../../config/sizing.ts";
 import { replay } from "../../../etcd/replay/replay.ts";
 import { asTerm, type ClusterTime, type SnapshotMeta } from "../../../core/raft/types.ts";

@@ -3,7 +3,7 @@
  * other members, in both cases as JSON.
  */
 import { z } from "zod";
-import { hexId } from "../../../service/cluster/member-ids.nodejs.ts";
+import { hexId } from "../../../service/members/member-ids.nodejs.ts";
 import type { EtcdMember } from "../../../etcd/files/member-records.ts";
 import { isPlainName } from "../../../lib/text.ts";
 import type { ReadableDisk } from "../../../core/storage/disk.ts";

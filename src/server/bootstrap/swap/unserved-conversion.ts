@@ -4,7 +4,7 @@
  * the cluster from that conversion.
  */
 import { join } from "node:path";
-import { clusterIdFromEtcdId } from "../../../service/cluster/member-ids.nodejs.ts";
+import { clusterIdFromEtcdId } from "../../../service/members/member-ids.nodejs.ts";
 import { inSlices } from "../../../etcd/files/files.ts";
 import { IDENTITY_FILE, type NodeIdentity, readIdentity } from "../../../core/driver/identity.ts";
 import { ReadOnlyNodeDisk } from "../../../core/storage/disk.nodejs.ts";

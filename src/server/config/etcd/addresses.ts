@@ -1,7 +1,7 @@
 /** Translates etcd's URLs: where a member listens, what it advertises, and who its peers are. */
 import { networkInterfaces } from "node:os";
 import { unlessRefused } from "../../../lib/system.nodejs.ts";
-import { nodeIdFromPeerUrl, nodeIdFromName } from "../../../service/cluster/member-names.ts";
+import { nodeIdFromPeerUrl, nodeIdFromName } from "../../../service/members/member-names.ts";
 import { normalizeOrigin } from "../../../lib/url.nodejs.ts";
 import { parseList } from "../../../lib/parse.ts";
 import { ConfigError, type RawSetting, invalidValue, unlistedNode } from "../config.ts";

@@ -1,6 +1,6 @@
 /** Translates etcd's flags, variables and YAML file into a Quorate configuration. */
 import { join, resolve } from "node:path";
-import { nodeIdFromName } from "../../../service/cluster/member-names.ts";
+import { nodeIdFromName } from "../../../service/members/member-names.ts";
 import { VALUE_BYTES_MAX } from "../../../core/kv/mvcc/key.ts";
 import { LONG_TXN_LENGTH_MAX } from "../../../core/kv/commands/operation.ts";
 import { isFile } from "../../../lib/files.nodejs.ts";

@@ -1,5 +1,5 @@
 /** The settings of storage, memory and history. */
-import { HISTORY_SECONDS_DEFAULT } from "../../../service/cluster/longest-history.ts";
+import { HISTORY_SECONDS_DEFAULT } from "../../../service/reports/longest-history.ts";
 import { byteSize, compactionPolicy, durationInUnit, wholeNumber } from "../values.ts";
 import type { SettingsTable } from "./setting.ts";
 

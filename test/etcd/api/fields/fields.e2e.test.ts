@@ -12,7 +12,7 @@ import { Lock } from "../../../../src/etcd/proto/lock_pb.ts";
 import {
   memberChangeByName,
   peerUrlChange,
-} from "../../../../src/service/cluster/member-changes.ts";
+} from "../../../../src/service/members/member-changes.ts";
 import { Lab, within } from "../../../service/lab.ts";
 import { eventually } from "../../../support/until.ts";
 import { serveEtcdOn } from "../etcd-site.ts";

@@ -1,7 +1,7 @@
 /** Planted bugs: quotas and full disks. */
 import type { Mutation } from "../mutation.ts";
 
-const keeper = "src/service/cluster/quota-manager.ts";
+const keeper = "src/service/space/quota-manager.ts";
 const quota = "src/core/kv/quota.ts";
 
 export const capacity: readonly Mutation[] = [
@@ -124,7 +124,7 @@ export const capacity: readonly Mutation[] = [
     id: "Q1-largest-member-decides",
     breaks: "The quota follows the member with the most memory.",
     edits: [{ file: keeper, from: "Math.min(...capacities", to: "Math.max(...capacities" }],
-    tests: ["test/service/cluster/quota-manager.test.ts"],
+    tests: ["test/service/space/quota-manager.test.ts"],
   },
   {
     id: "W4-low-disk-is-forgotten",
@@ -132,6 +132,6 @@ export const capacity: readonly Mutation[] = [
     edits: [
       { file: keeper, from: "isComplete ? capacities : [...capacities, quota]", to: "capacities" },
     ],
-    tests: ["test/service/cluster/quota-manager.test.ts"],
+    tests: ["test/service/space/quota-manager.test.ts"],
   },
 ];

@@ -4,7 +4,7 @@ import type { Mutation } from "../mutation.ts";
 const chain = "src/core/kv/state-hash.ts";
 const compare = "src/core/kv/commands/compare.ts";
 const errors = "src/net/request/errors.ts";
-const forward = "src/service/cluster/leader-calls.ts";
+const forward = "src/service/leader/leader-calls.ts";
 const keyspace = "src/core/kv/mvcc/keyspace.ts";
 const kvSnapshot = "src/core/kv/snapshot/writer.ts";
 const snapshotReader = "src/core/kv/snapshot/reader.ts";

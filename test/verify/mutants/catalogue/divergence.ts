@@ -1,16 +1,16 @@
 /** Planted bugs: divergent states and their detection. */
 import type { Mutation } from "../mutation.ts";
 
-const check = "src/service/cluster/divergence.ts";
+const check = "src/service/consistency/divergence.ts";
 const hash = "src/core/kv/state-hash.ts";
-const consistencyCheck = "src/service/cluster/consistency-check.ts";
+const consistencyCheck = "src/service/consistency/consistency-check.ts";
 const gate = "src/service/gate.ts";
 const page = "src/core/kv/digest.ts";
 const quarantine = "src/server/quarantine.ts";
 const store = "src/core/kv/store.ts";
 
 const kv = ["test/core/kv/digest.test.ts"];
-const service = ["test/service/cluster/divergence.test.ts"];
+const service = ["test/service/consistency/divergence.test.ts"];
 const integration = ["test/integration/divergence.full.test.ts"];
 
 export const divergence: readonly Mutation[] = [

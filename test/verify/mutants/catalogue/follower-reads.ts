@@ -3,7 +3,7 @@ import type { Mutation } from "../mutation.ts";
 
 const rules = "src/core/raft/follower-reads.ts";
 const driver = "src/core/driver/forwarded-reads.ts";
-const calls = "src/service/cluster/leader-calls.ts";
+const calls = "src/service/leader/leader-calls.ts";
 const grant = "return core.log.committed;";
 
 export const followerReads: readonly Mutation[] = [
@@ -121,7 +121,7 @@ export const followerReads: readonly Mutation[] = [
         to: "(this.first ??= reads.request(mayLease))",
       },
     ],
-    tests: ["test/service/cluster/leader-calls.test.ts"],
+    tests: ["test/service/leader/leader-calls.test.ts"],
   },
   {
     id: "R18-response-serves-later-reads",
@@ -133,7 +133,7 @@ export const followerReads: readonly Mutation[] = [
         to: "for (const { done } of this.#takeBatch()) done(replies[0]); replies.forEach(",
       },
     ],
-    tests: ["test/service/cluster/leader-calls.test.ts"],
+    tests: ["test/service/leader/leader-calls.test.ts"],
   },
   {
     id: "R18-confirms-other-reads",
@@ -212,7 +212,7 @@ export const followerReads: readonly Mutation[] = [
     breaks: "With a full window, the entries for a read wait for the next heartbeat interval.",
     edits: [
       {
-        file: "src/service/cluster/leader-rpc.ts",
+        file: "src/service/leader/leader-rpc.ts",
         from: "node.forwardedReads.onGranted(from, index);",
         to: "",
       },

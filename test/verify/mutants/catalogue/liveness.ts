@@ -2,7 +2,7 @@
 import type { Mutation } from "../mutation.ts";
 
 const follower = "src/core/raft/follower.ts";
-const quota = "src/service/cluster/quota-manager.ts";
+const quota = "src/service/space/quota-manager.ts";
 const takeover = "src/core/raft/takeover.ts";
 
 export const liveness: readonly Mutation[] = [
@@ -121,7 +121,7 @@ export const liveness: readonly Mutation[] = [
     id: "E19-one-low-disk-stops-all",
     breaks: "One low disk stops the writes of a healthy majority.",
     edits: [{ file: quota, from: " && !this.#reachesSpace()", to: "" }],
-    tests: ["test/service/cluster/quota-manager.test.ts"],
+    tests: ["test/service/space/quota-manager.test.ts"],
   },
   {
     id: "E19-low-leader-stays",

@@ -61,19 +61,19 @@ export const members: readonly Mutation[] = [
         to: 'return "committed";',
       },
     ],
-    tests: ["test/service/cluster/members.slow.test.ts"],
+    tests: ["test/service/members/members.slow.test.ts"],
   },
   {
     id: "M4-leaver-calls-all-done",
     breaks: "A removed node reports all its pending changes as successful.",
     edits: [
       {
-        file: "src/service/cluster/members.ts",
+        file: "src/service/members/members.ts",
         from: 'return status === "committed" ? "done" : "removed";',
         to: 'return "done";',
       },
     ],
-    tests: ["test/service/cluster/members.slow.test.ts"],
+    tests: ["test/service/members/members.slow.test.ts"],
   },
   {
     id: "M4-leaver-counts-itself",
@@ -212,36 +212,36 @@ export const members: readonly Mutation[] = [
     breaks: "Messages to a member are addressed to an earlier member of the same name.",
     edits: [
       {
-        file: "src/service/cluster/peers.ts",
+        file: "src/service/peers/peers.ts",
         from: "this.epoch = Math.max(epoch, this.epoch ?? 0);",
         to: "this.epoch = Math.min(epoch, this.epoch ?? epoch);",
       },
     ],
-    tests: ["test/service/cluster/peers.test.ts"],
+    tests: ["test/service/peers/peers.test.ts"],
   },
   {
     id: "M11-new-address-is-not-tried",
     breaks: "A member is called only at its old address, although the operator gave a new one.",
     edits: [
       {
-        file: "src/service/cluster/peers.ts",
+        file: "src/service/peers/peers.ts",
         from: "if (tried !== undefined) this.#setCandidates(id, [...others, tried]);",
         to: "void [tried, others];",
       },
     ],
-    tests: ["test/service/cluster/peers.test.ts"],
+    tests: ["test/service/peers/peers.test.ts"],
   },
   {
     id: "M11-old-list-hides-the-new-address",
     breaks: "A listed address overrides the new address that a member advertises.",
     edits: [
       {
-        file: "src/service/cluster/peers.ts",
+        file: "src/service/peers/peers.ts",
         from: "    peer.candidates = [];\n    peer.advertised = peerUrl",
         to: "    peer.advertised = peerUrl",
       },
     ],
-    tests: ["test/service/cluster/peers.test.ts"],
+    tests: ["test/service/peers/peers.test.ts"],
   },
   {
     id: "M8-earlier-life-goes-on",

@@ -214,12 +214,12 @@ export const recoveringNodes: readonly Mutation[] = [
     breaks: "A copy of a data directory displaces the original node, which is still running.",
     edits: [
       {
-        file: "src/service/cluster/admission.ts",
+        file: "src/service/peers/admission.ts",
         from: ' || (known === "yes" && isRecovering(sender))',
         to: "",
       },
     ],
-    tests: ["test/service/cluster/admission.test.ts"],
+    tests: ["test/service/peers/admission.test.ts"],
   },
   {
     id: "M13-copy-in-use-forgets",
@@ -275,12 +275,12 @@ export const recoveringNodes: readonly Mutation[] = [
     breaks: "A recovering node is admitted, although another member now has its name.",
     edits: [
       {
-        file: "src/service/cluster/admission.ts",
+        file: "src/service/peers/admission.ts",
         from: "  if (wasRemoved(committed",
         to: '  if (since === null && member) return "yes";\n  if (wasRemoved(committed',
       },
     ],
-    tests: ["test/service/cluster/admission.test.ts"],
+    tests: ["test/service/peers/admission.test.ts"],
   },
   {
     id: "M8-rescued-as-before",

@@ -2,8 +2,8 @@
 import type { Mutation } from "../mutation.ts";
 
 const plausible = "src/core/raft/plausibility.ts";
-const admission = "src/service/cluster/admission.ts";
-const proofs = "src/service/cluster/peer-verifier.ts";
+const admission = "src/service/peers/admission.ts";
+const proofs = "src/service/peers/peer-verifier.ts";
 const recover = "src/server/offline/recover.ts";
 const peerServer = "src/net/peer/serving/peer-server.ts";
 const tlsListener = "src/net/listener/tls.ts";
@@ -38,7 +38,7 @@ export const unauthenticatedPeers: readonly Mutation[] = [
     edits: [
       { file: admission, from: 'if (!deps.isProven(sender)) return "later";', to: "void deps;" },
     ],
-    tests: ["test/service/cluster/admission.test.ts"],
+    tests: ["test/service/peers/admission.test.ts"],
   },
   {
     id: "E15-anybody-is-vouched-for",
@@ -50,7 +50,7 @@ export const unauthenticatedPeers: readonly Mutation[] = [
         to: "responses).then(() => resolve(true)",
       },
     ],
-    tests: ["test/service/cluster/peer-verifier.test.ts"],
+    tests: ["test/service/peers/peer-verifier.test.ts"],
   },
   {
     id: "E15-forged-term-stays",

@@ -251,7 +251,7 @@ export const userRights: readonly Mutation[] = [
   {
     id: "X12-any-text-is-an-address",
     breaks: "A member address from another node is used even if it is not a URL.",
-    edits: [{ file: "src/service/cluster/peers.ts", from: " || !isPeerUrl(peerUrl)", to: "" }],
-    tests: ["test/service/cluster/peers.test.ts"],
+    edits: [{ file: "src/service/peers/peers.ts", from: " || !isPeerUrl(peerUrl)", to: "" }],
+    tests: ["test/service/peers/peers.test.ts"],
   },
 ];

@@ -2,9 +2,9 @@
 import type { Mutation } from "../mutation.ts";
 
 const live = "src/core/watch/live.ts";
-const measures = "src/service/cluster/lag-measures.ts";
+const measures = "src/service/lag/lag-measures.ts";
 
-const lagTests = ["test/service/cluster/lag-monitor.test.ts"];
+const lagTests = ["test/service/lag/lag-monitor.test.ts"];
 const tests = ["test/core/watch"];
 
 export const watch: readonly Mutation[] = [
