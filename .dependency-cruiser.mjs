@@ -32,6 +32,25 @@ const cluster = [
   "service/upkeep",
 ];
 const restoring = ["backup/targets", "backup/layout", "backup/reading"];
+/** The wiring of a node may import everything except the command line. */
+const wiring = [
+  ...core,
+  "net/listener",
+  "net/peer",
+  "net/request",
+  ...cluster,
+  "service",
+  "http",
+  "net/grpc",
+  "etcd",
+  "server/process",
+  "server/config",
+  "server/tls",
+  ...restoring,
+  "backup/writing",
+  "server/bootstrap",
+  "server/offline",
+];
 
 /**
  * Folder → the other folders it may import. A folder includes its subfolders, except those that
@@ -99,15 +118,6 @@ const allowed = {
     "server/process",
   ],
   "server/tls": ["lib", "core/raft", "net/listener", "client", "server/process", "server/config"],
-  "server/metrics": [
-    "lib",
-    "net/listener",
-    "service",
-    "http",
-    "net/grpc",
-    "etcd",
-    "server/process",
-  ],
   "backup/targets": ["lib", "client"],
   "backup/layout": [...core, "backup/targets"],
   // A node writes without a secret key, and a restore reads without a node. Neither needs the other.
@@ -135,26 +145,8 @@ const allowed = {
     ...restoring,
     "server/bootstrap",
   ],
-  // The wiring of a running node. It may import everything except the command line.
-  server: [
-    ...core,
-    "net/listener",
-    "net/peer",
-    "net/request",
-    ...cluster,
-    "service",
-    "http",
-    "net/grpc",
-    "etcd",
-    "server/process",
-    "server/config",
-    "server/tls",
-    "server/metrics",
-    ...restoring,
-    "backup/writing",
-    "server/bootstrap",
-    "server/offline",
-  ],
+  server: [...wiring, "server/bootstrap/stages"],
+  "server/bootstrap/stages": [...wiring, "server"],
   cli: [
     ...core,
     // `history --from` converts a backup's changes as a watch would.

@@ -47,7 +47,11 @@ import { openPeerRegistry, recordMembership } from "./members/member-records.ts"
 import { trackDrawnId } from "./members/cluster-id.ts";
 import type { NodeComponents } from "./components.ts";
 import { createPeerTransport, type PeerEvents } from "./peer-transport.ts";
-import { roleChangeMessage, membershipMessage, snapshotMessage } from "./status-messages.ts";
+import {
+  roleChangeMessage,
+  membershipMessage,
+  snapshotMessage,
+} from "./monitoring/status-messages.ts";
 import { createGuard } from "./requests.ts";
 
 /** Raft emits these only in its turns, and the first turn runs after `openNode` has subscribed. */

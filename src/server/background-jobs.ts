@@ -14,8 +14,8 @@ import { warnIfNoLeader, watchQuorum } from "./members/lost-quorum.ts";
 import { watchMembers } from "./members/reachability.ts";
 import type { NodeComponents } from "./components.ts";
 import { startDivergenceCheck } from "./quarantine.ts";
-import { statusMessage, stuckDiskMessage } from "./status-messages.ts";
-import { watchSpace } from "./space-monitor.ts";
+import { statusMessage, stuckDiskMessage } from "./monitoring/status-messages.ts";
+import { watchSpace } from "./monitoring/space-monitor.ts";
 
 /** How often the other nodes are probed, which also refreshes their client URLs. */
 const LIVENESS_INTERVAL_MS = 5_000;

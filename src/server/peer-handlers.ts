@@ -13,7 +13,7 @@ import type { CallRefused, IdentityClaim } from "../net/peer/wire/call-schemas.t
 import type { Sender } from "../net/peer/wire/identity.ts";
 import type { PeerHandlers } from "../net/peer/wire/peer-calls.ts";
 import type { Config } from "./config/config.ts";
-import { originReply } from "./members/origin.ts";
+import { originReply } from "./bootstrap/stages/origin.ts";
 import type { NodeComponents } from "./components.ts";
 import { confirmPeerIdentity } from "./peer-transport.ts";
 

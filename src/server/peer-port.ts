@@ -18,7 +18,7 @@ import type { NodeComponents } from "./components.ts";
 import { confirmPeerIdentity } from "./peer-transport.ts";
 import type { Config } from "./config/config.ts";
 import type { Context } from "./context.ts";
-import type { LoneFounder } from "./members/lone-founder.ts";
+import type { LoneFounder } from "./bootstrap/stages/lone-founder.ts";
 import { peerHandlers, type PeerTarget } from "./peer-handlers.ts";
 import { throttled } from "./process/throttle.ts";
 

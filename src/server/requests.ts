@@ -8,7 +8,7 @@ import { RequestLayer } from "../net/request/scope.ts";
 import type { FreeMemory } from "./process/free-memory.ts";
 import { failStop } from "./process/lifetime.ts";
 import type { Log } from "./process/log.ts";
-import { counter, gauge, type Metrics, type MetricTable } from "./metrics/registry.ts";
+import { counter, gauge, type Metrics, type MetricTable } from "./monitoring/registry.ts";
 import { throttled } from "./process/throttle.ts";
 
 const REQUEST_METRICS: MetricTable<{ requests: RequestLayer; bytesMax: number }> = {

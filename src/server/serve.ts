@@ -28,7 +28,7 @@ import { startBackgroundJobs } from "./background-jobs.ts";
 import { ClientListener } from "./client-listener.ts";
 import { type Context, createContext, type StartOptions } from "./context.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
-import { LoneFounder } from "./members/lone-founder.ts";
+import { LoneFounder } from "./bootstrap/stages/lone-founder.ts";
 import { applyInitialCluster } from "./members/moved-members.ts";
 import { logClusterTime, resignLeadership, retireOnRemoval } from "./members/own-membership.ts";
 import {
@@ -38,8 +38,8 @@ import {
   prepareData,
   prepareDirectory,
   resolveIdentity,
-} from "./open-data.ts";
-import { openGate } from "./open-gate.ts";
+} from "./bootstrap/stages/open-data.ts";
+import { openGate } from "./bootstrap/stages/open-gate.ts";
 import type { NodeComponents } from "./components.ts";
 import { createPeerPort, type PeerPort } from "./peer-port.ts";
 import { setUpQuarantine } from "./quarantine.ts";

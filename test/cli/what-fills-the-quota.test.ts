@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { QuorateClient } from "../../src/client/client.ts";
-import { watchSpace } from "../../src/server/space-monitor.ts";
+import { watchSpace } from "../../src/server/monitoring/space-monitor.ts";
 import { startEtcdSite } from "../etcd/api/etcd-site.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { putOf, within } from "../service/lab.ts";

@@ -1,7 +1,7 @@
 /** Usage, prefix quotas and traffic on a cluster: permissions, missing members and the warning. */
 import { afterEach, expect, test, vi } from "vitest";
 import { prefixRange } from "../../src/core/kv/mvcc/query.ts";
-import { watchSpace } from "../../src/server/space-monitor.ts";
+import { watchSpace } from "../../src/server/monitoring/space-monitor.ts";
 import { eventually } from "../support/until.ts";
 import { Lab, linearizable, putOf, within } from "./lab.ts";
 

@@ -1,6 +1,6 @@
 /** The metrics of an open node: consensus, data, disk, peers and watches. */
 import { NO_QUOTA } from "../../core/kv/state.ts";
-import { counter, gauge, histogram, type MetricTable, type Sample } from "../metrics/registry.ts";
+import { counter, gauge, histogram, type MetricTable, type Sample } from "./registry.ts";
 import type { FollowerStatus } from "../../core/raft/status.ts";
 import type { PeerStats } from "../../net/peer/sending/http-transport.ts";
 import type { NodeComponents } from "../components.ts";

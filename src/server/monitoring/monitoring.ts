@@ -14,8 +14,8 @@ import type { Config } from "../config/config.ts";
 import type { Log } from "../process/log.ts";
 import { EventLoopMonitor } from "../process/event-loop-monitor.ts";
 import { CLUSTER_METRICS } from "./cluster-metrics.ts";
-import { counter, gauge, histogram, Metrics, type MetricTable } from "../metrics/registry.ts";
-import { PROCESS_METRICS } from "../metrics/process-metrics.ts";
+import { counter, gauge, histogram, Metrics, type MetricTable } from "./registry.ts";
+import { PROCESS_METRICS } from "./process-metrics.ts";
 import type { Security } from "../tls/security.ts";
 
 /** The first histogram bucket, as in etcd's fsync metric. */

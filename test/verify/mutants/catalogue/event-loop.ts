@@ -115,7 +115,7 @@ export const eventLoop: readonly Mutation[] = [
         to: 'if (type !== "as") return decodeCommand(bytes).type;',
       },
     ],
-    tests: ["test/server/open-gate.test.ts"],
+    tests: ["test/server/bootstrap/stages/open-gate.test.ts"],
   },
   {
     id: "T1-large-batches",

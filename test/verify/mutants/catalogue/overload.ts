@@ -127,18 +127,20 @@ export const overload: readonly Mutation[] = [
     breaks: "All gRPC connections queued during startup are set up in one turn.",
     edits: [
       {
-        file: "src/server/open-gate.ts",
+        file: "src/server/bootstrap/stages/open-gate.ts",
         from: "null;\n    gate.serve(service, defer)",
         to: "null;\n    gate.serve(service)",
       },
     ],
-    tests: ["test/server/open-gate.test.ts"],
+    tests: ["test/server/bootstrap/stages/open-gate.test.ts"],
   },
   {
     id: "B7-all-let-in-at-once",
     breaks: "All requests queued during startup start in one turn.",
-    edits: [{ file: "src/server/open-gate.ts", from: "defer(run);", to: "run();" }],
-    tests: ["test/server/open-gate.test.ts"],
+    edits: [
+      { file: "src/server/bootstrap/stages/open-gate.ts", from: "defer(run);", to: "run();" },
+    ],
+    tests: ["test/server/bootstrap/stages/open-gate.test.ts"],
   },
   {
     id: "B8-page-ends-the-node",

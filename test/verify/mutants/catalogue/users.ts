@@ -141,8 +141,10 @@ export const userRights: readonly Mutation[] = [
   {
     id: "X14-strangers-at-the-start",
     breaks: "A starting or joining node serves anonymous reads before it has loaded the users.",
-    edits: [{ file: "src/server/open-gate.ts", from: "  probe.run();", to: "  open();" }],
-    tests: ["test/server/open-gate.test.ts"],
+    edits: [
+      { file: "src/server/bootstrap/stages/open-gate.ts", from: "  probe.run();", to: "  open();" },
+    ],
+    tests: ["test/server/bootstrap/stages/open-gate.test.ts"],
   },
   {
     id: "K7-watch-outlives-the-right",

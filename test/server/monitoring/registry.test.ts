@@ -1,6 +1,6 @@
 /** Caching of the Prometheus response, which needs no authentication. */
 import { afterEach, expect, test, vi } from "vitest";
-import { gauge, Metrics } from "../../../src/server/metrics/registry.ts";
+import { gauge, Metrics } from "../../../src/server/monitoring/registry.ts";
 
 afterEach(() => void vi.useRealTimers());
 

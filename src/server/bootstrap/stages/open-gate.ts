@@ -5,18 +5,18 @@
  * other machines, until authentication is enabled.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Config } from "./config/config.ts";
-import { timeoutsFor } from "../lib/timeouts.ts";
-import { hasRestoredState, isReplaying } from "../core/driver/restart.ts";
-import type { Jobs } from "../lib/jobs.nodejs.ts";
-import { callWithTimeout, internalCall } from "../net/request/call.ts";
-import { asServiceError, ServiceError } from "../net/request/errors.ts";
-import type { Gate } from "../service/gate.ts";
-import { publicClusterId } from "./members/cluster-id.ts";
-import type { NodeComponents } from "./components.ts";
-import { canReachQuorum } from "./members/quorum-probe.ts";
-import { protectionToWaitFor } from "./insecure-ports.ts";
-import type { Log } from "./process/log.ts";
+import type { Config } from "../../config/config.ts";
+import { timeoutsFor } from "../../../lib/timeouts.ts";
+import { hasRestoredState, isReplaying } from "../../../core/driver/restart.ts";
+import type { Jobs } from "../../../lib/jobs.nodejs.ts";
+import { callWithTimeout, internalCall } from "../../../net/request/call.ts";
+import { asServiceError, ServiceError } from "../../../net/request/errors.ts";
+import type { Gate } from "../../../service/gate.ts";
+import { publicClusterId } from "../../members/cluster-id.ts";
+import type { NodeComponents } from "../../components.ts";
+import { canReachQuorum } from "../../members/quorum-probe.ts";
+import { protectionToWaitFor } from "../../insecure-ports.ts";
+import type { Log } from "../../process/log.ts";
 
 interface Options {
   readonly config: Config;

@@ -1,12 +1,12 @@
 /** Tells a founder without data whether it is a member of this node's cluster. */
-import { isRecovering } from "../../core/raft/recovering.ts";
-import { peerUrlsOf } from "../../core/raft/change.ts";
-import type { NodeId } from "../../core/raft/types.ts";
-import type { OriginReply } from "../../net/peer/wire/call-schemas.ts";
-import type { Sender } from "../../net/peer/wire/identity.ts";
-import { clusterIdOf, saltWithClusterToken } from "../bootstrap/cluster-ids.ts";
-import type { NodeComponents } from "../components.ts";
-import type { Config } from "../config/config.ts";
+import { isRecovering } from "../../../core/raft/recovering.ts";
+import { peerUrlsOf } from "../../../core/raft/change.ts";
+import type { NodeId } from "../../../core/raft/types.ts";
+import type { OriginReply } from "../../../net/peer/wire/call-schemas.ts";
+import type { Sender } from "../../../net/peer/wire/identity.ts";
+import { clusterIdOf, saltWithClusterToken } from "../cluster-ids.ts";
+import type { NodeComponents } from "../../components.ts";
+import type { Config } from "../../config/config.ts";
 
 /**
  * `founding` is the id that follows from the caller's --initial-cluster and token. If this cluster

@@ -1,13 +1,13 @@
 /** Warns the operator when memory or disk space runs out. */
-import type { Jobs } from "../lib/jobs.nodejs.ts";
-import type { KvService, StoreStatus } from "../service/kv-service.ts";
-import { type ChildUsage, totalOf } from "../core/kv/mvcc/usage.ts";
-import { quotedName } from "../service/auth/names.ts";
-import { isQuotaNearlyFull, spaceWarning } from "../service/space/space-warning.ts";
-import { HEADROOM_CHECK_INTERVAL_MS, type Headroom } from "../core/storage/headroom.ts";
-import type { EventLog } from "./monitoring/event-log.ts";
-import type { Log } from "./process/log.ts";
-import { throttled } from "./process/throttle.ts";
+import type { Jobs } from "../../lib/jobs.nodejs.ts";
+import type { KvService, StoreStatus } from "../../service/kv-service.ts";
+import { type ChildUsage, totalOf } from "../../core/kv/mvcc/usage.ts";
+import { quotedName } from "../../service/auth/names.ts";
+import { isQuotaNearlyFull, spaceWarning } from "../../service/space/space-warning.ts";
+import { HEADROOM_CHECK_INTERVAL_MS, type Headroom } from "../../core/storage/headroom.ts";
+import type { EventLog } from "./event-log.ts";
+import type { Log } from "../process/log.ts";
+import { throttled } from "../process/throttle.ts";
 
 /** The minimum interval between two warnings. */
 const WARNING_INTERVAL_MS = 60_000;

@@ -1,14 +1,14 @@
 /** The log messages about a node's state. */
 import { expect, test } from "vitest";
-import type { Log } from "../../src/server/process/log.ts";
+import type { Log } from "../../../src/server/process/log.ts";
 import {
   roleChangeMessage,
   SlowDisk,
   snapshotMessage,
   statusMessage,
-} from "../../src/server/status-messages.ts";
-import type { RaftStatus } from "../../src/core/raft/status.ts";
-import type { Index, NodeId } from "../../src/core/raft/types.ts";
+} from "../../../src/server/monitoring/status-messages.ts";
+import type { RaftStatus } from "../../../src/core/raft/status.ts";
+import type { Index, NodeId } from "../../../src/core/raft/types.ts";
 
 const before = {
   id: "n1",

@@ -1,10 +1,10 @@
 /** Formats the log messages about a running node's state. */
-import { throttled } from "./process/throttle.ts";
-import type { SnapshotEvent } from "../core/driver/snapshots.ts";
-import { unreachable } from "../lib/assert.ts";
-import type { CurrentConfiguration } from "../core/driver/node-deps.ts";
-import type { RaftStatus } from "../core/raft/status.ts";
-import type { Log } from "./process/log.ts";
+import { throttled } from "../process/throttle.ts";
+import type { SnapshotEvent } from "../../core/driver/snapshots.ts";
+import { unreachable } from "../../lib/assert.ts";
+import type { CurrentConfiguration } from "../../core/driver/node-deps.ts";
+import type { RaftStatus } from "../../core/raft/status.ts";
+import type { Log } from "../process/log.ts";
 
 export interface StoreStatus {
   readonly keys: number;

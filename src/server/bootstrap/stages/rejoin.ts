@@ -7,35 +7,35 @@
  * that had never started. In every other case, the node starts on its old data.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { ApplyError } from "../core/driver/apply-error.ts";
-import { type NodeIdentity, readIdentity, writeIdentity } from "../core/driver/identity.ts";
-import { memberOf } from "../core/raft/membership.ts";
-import { isRecovering } from "../core/raft/recovering.ts";
-import type { NodeId } from "../core/raft/types.ts";
-import type { Disk, ReadableDisk } from "../core/storage/disk.ts";
-import { describeFsError } from "../core/storage/files.nodejs.ts";
-import { DamageError, StorageError } from "../core/storage/storage-error.ts";
-import { OperatorError } from "../lib/operator-error.ts";
-import type { HttpTransport } from "../net/peer/sending/http-transport.ts";
-import { asCallError, PeerCallError } from "../net/peer/sending/peer-link.ts";
-import type { Identity } from "../net/peer/wire/identity.ts";
-import { readStoppedStore } from "./offline/stopped-members.ts";
-import { collectGarbage } from "./process/garbage-collection.ts";
-import { createBootstrapTransport } from "./bootstrap/bootstrap-transport.ts";
-import { durableFiles } from "./bootstrap/directory/durable-files.ts";
-import { type MemberPaths, memberPathsOf } from "./bootstrap/directory/member-directory.ts";
-import { replaceBySuccessor } from "./bootstrap/directory/removed-data.ts";
-import { incarnationOf } from "./bootstrap/join.ts";
-import { JoinErrorLog } from "./bootstrap/join-errors.ts";
-import { identityMatchesSettings } from "./bootstrap/load-identity.ts";
-import { waitUntilDurable, withLockedDisk } from "./bootstrap/offline-disk.ts";
+import { ApplyError } from "../../../core/driver/apply-error.ts";
+import { type NodeIdentity, readIdentity, writeIdentity } from "../../../core/driver/identity.ts";
+import { memberOf } from "../../../core/raft/membership.ts";
+import { isRecovering } from "../../../core/raft/recovering.ts";
+import type { NodeId } from "../../../core/raft/types.ts";
+import type { Disk, ReadableDisk } from "../../../core/storage/disk.ts";
+import { describeFsError } from "../../../core/storage/files.nodejs.ts";
+import { DamageError, StorageError } from "../../../core/storage/storage-error.ts";
+import { OperatorError } from "../../../lib/operator-error.ts";
+import type { HttpTransport } from "../../../net/peer/sending/http-transport.ts";
+import { asCallError, PeerCallError } from "../../../net/peer/sending/peer-link.ts";
+import type { Identity } from "../../../net/peer/wire/identity.ts";
+import { readStoppedStore } from "../../offline/stopped-members.ts";
+import { collectGarbage } from "../../process/garbage-collection.ts";
+import { createBootstrapTransport } from "../bootstrap-transport.ts";
+import { durableFiles } from "../directory/durable-files.ts";
+import { type MemberPaths, memberPathsOf } from "../directory/member-directory.ts";
+import { replaceBySuccessor } from "../directory/removed-data.ts";
+import { incarnationOf } from "../join.ts";
+import { JoinErrorLog } from "../join-errors.ts";
+import { identityMatchesSettings } from "../load-identity.ts";
+import { waitUntilDurable, withLockedDisk } from "../offline-disk.ts";
 import {
   otherMembersOf,
   type PeerJoinOptions,
   RETRY_INTERVAL_MS,
   tryToJoin,
   withJoiningPort,
-} from "./bootstrap/peer-join.ts";
+} from "../peer-join.ts";
 
 export interface RejoinOptions extends PeerJoinOptions {
   readonly onWaiting: (what: string) => void;

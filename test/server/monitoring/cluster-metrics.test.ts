@@ -1,7 +1,7 @@
 /** The metrics that have a series for each peer or cause. */
 import { expect, test } from "vitest";
 import { Histogram } from "../../../src/lib/histogram.ts";
-import { Metrics } from "../../../src/server/metrics/registry.ts";
+import { Metrics } from "../../../src/server/monitoring/registry.ts";
 import { CLUSTER_METRICS } from "../../../src/server/monitoring/cluster-metrics.ts";
 
 test("a removed member has no series, although the transport still knows it", async () => {

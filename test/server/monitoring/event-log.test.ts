@@ -1,10 +1,10 @@
 /** The list of recent events on a node. */
 import { beforeEach, expect, test } from "vitest";
-import type { CurrentConfiguration } from "../../src/core/driver/node-deps.ts";
-import { configurationOf } from "../../src/core/raft/membership.ts";
-import type { Index, NodeId } from "../../src/core/raft/types.ts";
-import { EventLog } from "../../src/server/monitoring/event-log.ts";
-import { n1, n2, n3 } from "../net/peer/arbitrary.ts";
+import type { CurrentConfiguration } from "../../../src/core/driver/node-deps.ts";
+import { configurationOf } from "../../../src/core/raft/membership.ts";
+import type { Index, NodeId } from "../../../src/core/raft/types.ts";
+import { EventLog } from "../../../src/server/monitoring/event-log.ts";
+import { n1, n2, n3 } from "../../net/peer/arbitrary.ts";
 
 let eventLog: EventLog;
 

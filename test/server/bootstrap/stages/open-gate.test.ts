@@ -1,19 +1,19 @@
 /** The conditions under which a starting node begins to serve clients. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { RaftLog } from "../../src/core/raft/log.ts";
-import { encodeCommand } from "../../src/core/kv/commands/command.ts";
-import { KvStore } from "../../src/core/kv/store.ts";
-import { nodeClock } from "../../src/lib/clock.nodejs.ts";
-import { Scheduler } from "../../src/lib/scheduler.ts";
-import { Jobs } from "../../src/lib/jobs.nodejs.ts";
-import { configurationOf } from "../../src/core/raft/membership.ts";
-import { ServiceError } from "../../src/net/request/errors.ts";
-import { publicClusterId } from "../../src/server/members/cluster-id.ts";
-import { openGate } from "../../src/server/open-gate.ts";
-import { Gate } from "../../src/service/gate.ts";
-import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
-import { eventually } from "../support/until.ts";
-import { configWith } from "./config/configuration.ts";
+import { RaftLog } from "../../../../src/core/raft/log.ts";
+import { encodeCommand } from "../../../../src/core/kv/commands/command.ts";
+import { KvStore } from "../../../../src/core/kv/store.ts";
+import { nodeClock } from "../../../../src/lib/clock.nodejs.ts";
+import { Scheduler } from "../../../../src/lib/scheduler.ts";
+import { Jobs } from "../../../../src/lib/jobs.nodejs.ts";
+import { configurationOf } from "../../../../src/core/raft/membership.ts";
+import { ServiceError } from "../../../../src/net/request/errors.ts";
+import { publicClusterId } from "../../../../src/server/members/cluster-id.ts";
+import { openGate } from "../../../../src/server/bootstrap/stages/open-gate.ts";
+import { Gate } from "../../../../src/service/gate.ts";
+import { PeerCallError } from "../../../../src/net/peer/sending/peer-link.ts";
+import { eventually } from "../../../support/until.ts";
+import { configWith } from "../../config/configuration.ts";
 
 const ELECTION_MS = 50;
 const clock = { type: "clock" };

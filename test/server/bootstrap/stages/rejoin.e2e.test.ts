@@ -2,10 +2,10 @@
 import { cpSync, existsSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { PROGRAM } from "../cli/run.ts";
-import { keysAt, Members } from "../etcd/files/members.ts";
-import { until } from "../support/until.ts";
-import { expectGuard, hashesIn, NODE_FILES } from "./bootstrap/member-dirs.ts";
+import { PROGRAM } from "../../../cli/run.ts";
+import { keysAt, Members } from "../../../etcd/files/members.ts";
+import { until } from "../../../support/until.ts";
+import { expectGuard, hashesIn, NODE_FILES } from "../member-dirs.ts";
 
 const NEW = [process.execPath, PROGRAM, "etcd"];
 const EXISTING = [...NEW, "--initial-cluster-state=existing"];

@@ -2,10 +2,10 @@
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { PROGRAM } from "../../cli/run.ts";
-import { keysAt, Members } from "../../etcd/files/members.ts";
-import { until } from "../../support/until.ts";
-import { create, etcd, ORIGIN } from "../bootstrap/member-dirs.ts";
+import { PROGRAM } from "../../../cli/run.ts";
+import { keysAt, Members } from "../../../etcd/files/members.ts";
+import { until } from "../../../support/until.ts";
+import { create, etcd, ORIGIN } from "../member-dirs.ts";
 
 const QUORATE = [process.execPath, PROGRAM, "etcd"];
 const CLOSED = "has founded a cluster of its own";

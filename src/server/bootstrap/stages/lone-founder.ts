@@ -4,17 +4,17 @@
  * closed after a restart, because the caller may be down then.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { replaceFile } from "../../core/storage/disk.ts";
-import { byteString, byteStringToBytes } from "../../lib/bytes.ts";
-import { printable } from "../../lib/text.ts";
-import { wasConverted } from "../bootstrap/directory/contents.ts";
-import { CALLER_FILE, ORIGIN_FILE } from "../bootstrap/directory/file-names.ts";
-import { memberPathsOf } from "../bootstrap/directory/member-directory.ts";
-import { SWAP_FILE } from "../bootstrap/swap/status.ts";
-import { withFlagsOf } from "../config/etcd/translate.ts";
-import { asAddress, isLoopback } from "../config/values.ts";
-import type { Context } from "../context.ts";
-import { leaveService, type QuarantineTarget } from "../quarantine.ts";
+import { replaceFile } from "../../../core/storage/disk.ts";
+import { byteString, byteStringToBytes } from "../../../lib/bytes.ts";
+import { printable } from "../../../lib/text.ts";
+import { wasConverted } from "../directory/contents.ts";
+import { CALLER_FILE, ORIGIN_FILE } from "../directory/file-names.ts";
+import { memberPathsOf } from "../directory/member-directory.ts";
+import { SWAP_FILE } from "../swap/status.ts";
+import { withFlagsOf } from "../../config/etcd/translate.ts";
+import { asAddress, isLoopback } from "../../config/values.ts";
+import type { Context } from "../../context.ts";
+import { leaveService, type QuarantineTarget } from "../../quarantine.ts";
 
 /** A leader calls a member within two heartbeats, and a candidate within this many timeouts. */
 const CALL_ELECTIONS = 2;

@@ -1,7 +1,7 @@
 /** Warnings about low memory or disk space. */
-import { testJobs } from "../support/jobs.ts";
+import { testJobs } from "../../support/jobs.ts";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { watchSpace } from "../../src/server/space-monitor.ts";
+import { watchSpace } from "../../../src/server/monitoring/space-monitor.ts";
 
 const FAKED = ["performance", "setTimeout", "clearTimeout", "setImmediate"] as const;
 beforeEach(() => void vi.useFakeTimers({ toFake: [...FAKED] }));
