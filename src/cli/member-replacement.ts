@@ -4,7 +4,7 @@ import { QuorateError } from "../client/error.ts";
 import { pause } from "../client/retries.ts";
 import { CommandError, EXIT, interruptible } from "./exit.ts";
 import type { Session } from "./session.ts";
-import { pluralize } from "./units.ts";
+import { pluralize } from "./output/units.ts";
 
 interface Replacement {
   readonly oldName: string;

@@ -1,5 +1,5 @@
 /** Runs the commands that read or write a data directory themselves, without a server. */
-import { Output, type OutputFlags } from "./output.ts";
+import { Output, type OutputFlags } from "./output/output.ts";
 import { exitOnOutputError } from "./session.ts";
 
 export function runOffline(

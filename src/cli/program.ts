@@ -2,25 +2,29 @@
 import { type Command, CommanderError, InvalidArgumentError } from "commander";
 import about from "../../package.json" with { type: "json" };
 import { addCommands } from "./command-table.ts";
-import { CommandWithHints } from "./command-with-hints.ts";
-import { etcdArguments } from "./etcd-arguments.ts";
+import { CommandWithHints } from "./arguments/command-with-hints.ts";
+import { etcdArguments } from "./arguments/etcd-arguments.ts";
 import { CommandError, EXIT, Interrupted } from "./exit.ts";
-import { commandWord, globalOptionsHelp, moveGlobalOptionsAfterCommand } from "./global-options.ts";
-import { wildcardWarnings } from "./hints.ts";
-import { hideSecrets } from "./secrets.ts";
+import {
+  commandWord,
+  globalOptionsHelp,
+  moveGlobalOptionsAfterCommand,
+} from "./arguments/global-options.ts";
+import { wildcardWarnings } from "./arguments/hints.ts";
+import { hideSecrets } from "./arguments/secrets.ts";
 import { exitOnOutputError, warn } from "./session.ts";
 import {
   hasUnknownVariables,
   normalizeVariables,
   refuseMisspelledVariables,
   variableWarnings,
-} from "./variables.ts";
-import { formatChoices } from "./choices.ts";
+} from "./arguments/variables.ts";
+import { formatChoices } from "./arguments/choices.ts";
 import { AmbiguousArgumentError, OperatorError } from "../lib/operator-error.ts";
 import { InputError } from "../lib/input-error.ts";
 import { oneLine } from "../lib/text.ts";
 import { StorageError } from "../core/storage/storage-error.ts";
-import { withLocalTimes } from "./times.ts";
+import { withLocalTimes } from "./arguments/times.ts";
 
 /** With the name of a command, the program may lack the other commands. */
 export async function createProgram(name?: string): Promise<Command> {

@@ -5,7 +5,7 @@
 import { Buffer } from "node:buffer";
 import type { Caller } from "../client/caller.ts";
 import { buildQueryString, type EntryJson } from "../client/values.ts";
-import type { GatewayKey } from "./etcd-gateway.ts";
+import type { GatewayKey } from "./gateway/etcd-gateway.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
 /** Consecutive keys with a prefix at a revision, at most as many as a page of a list holds. */

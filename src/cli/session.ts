@@ -5,15 +5,19 @@ import { QuorateError } from "../client/error.ts";
 import type { QuorateClient } from "../client/index.ts";
 import { completeEndpoint, hasSecret } from "../client/endpoint.ts";
 import { CommandError, EXIT, EXIT_CODES } from "./exit.ts";
-import { checkArguments, Passwords } from "./input.ts";
+import { checkArguments, Passwords } from "./arguments/input.ts";
 import { adviseUpgrade } from "./older-node.ts";
-import { Output, type OutputFlags } from "./output.ts";
-import { globalOptions } from "./global-options.ts";
-import { type CredentialFlags, credentialEnvironment, resolveCredentials } from "./credentials.ts";
+import { Output, type OutputFlags } from "./output/output.ts";
+import { globalOptions } from "./arguments/global-options.ts";
+import {
+  type CredentialFlags,
+  credentialEnvironment,
+  resolveCredentials,
+} from "./arguments/credentials.ts";
 import { prepareQuickExit } from "./quick-exit.ts";
-import { hideSecrets } from "./secrets.ts";
-import { withLocalTimes } from "./times.ts";
-import { readTlsFiles, type TlsFlags, tlsAdvice, tlsEnvironment } from "./tls-flags.ts";
+import { hideSecrets } from "./arguments/secrets.ts";
+import { withLocalTimes } from "./arguments/times.ts";
+import { readTlsFiles, type TlsFlags, tlsAdvice, tlsEnvironment } from "./arguments/tls-flags.ts";
 import { oneLine, stepsOnLines } from "../lib/text.ts";
 
 /** The options that all client commands have. */

@@ -7,7 +7,7 @@ import { findFork } from "../../src/backup/layout/archive-survey.ts";
 import { FolderTarget } from "../../src/backup/targets/folder-target.ts";
 import { readStore } from "../../src/backup/reading/read-store.ts";
 import { beginningOf, listTimelines } from "../../src/backup/layout/timelines.ts";
-import { formatChoices } from "../../src/cli/choices.ts";
+import { formatChoices } from "../../src/cli/arguments/choices.ts";
 import { inProcess } from "../cli/in-process.ts";
 import { key } from "../core/kv/fixtures.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";

@@ -1,6 +1,6 @@
 /** The parsers of command arguments. */
 import { expect, test } from "vitest";
-import { readLeaseId } from "../../src/cli/argument-parsers.ts";
+import { readLeaseId } from "../../src/cli/arguments/argument-parsers.ts";
 
 test("a lease ID stays a string if it is too large for a number", () => {
   const texts = ["1", "007", "9007199254740991", "9007199254740992", "18446744073709551615"];

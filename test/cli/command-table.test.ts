@@ -1,6 +1,6 @@
 /** A program that is created for one command behaves like the program with all commands. */
 import { expect, test } from "vitest";
-import { subcommand } from "../../src/cli/global-options.ts";
+import { subcommand } from "../../src/cli/arguments/global-options.ts";
 import { createProgram } from "../../src/cli/program.ts";
 
 const DESCRIBES_ALL = ["completion", "complete", "man"];

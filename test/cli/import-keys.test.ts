@@ -4,7 +4,7 @@ import { Readable } from "node:stream";
 import { expect, onTestFinished, test } from "vitest";
 import { readJsonLines } from "../../src/cli/dumps/json-lines.ts";
 import { importKeys } from "../../src/cli/dumps/import-keys.ts";
-import { Output } from "../../src/cli/output.ts";
+import { Output } from "../../src/cli/output/output.ts";
 import { Caller } from "../../src/client/caller.ts";
 import { clusterAndClient, urlsOf } from "../client/fixtures.ts";
 

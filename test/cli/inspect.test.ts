@@ -4,7 +4,7 @@ import { join } from "node:path";
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { printEntries } from "../../src/cli/inspect/directory-output.ts";
-import { Output } from "../../src/cli/output.ts";
+import { Output } from "../../src/cli/output/output.ts";
 import { boltRecord, writeBolt } from "../../src/etcd/files/bolt-writer.ts";
 import { keyRecordOf } from "../../src/etcd/files/records.ts";
 import { encodeCommand } from "../../src/core/kv/commands/command.ts";

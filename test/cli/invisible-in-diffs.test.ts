@@ -1,8 +1,8 @@
 /** Two different lines never look the same in a diff, and ordinary text stays readable. */
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { Output } from "../../src/cli/output.ts";
-import { printWithDiff } from "../../src/cli/unified-diff.ts";
+import { Output } from "../../src/cli/output/output.ts";
+import { printWithDiff } from "../../src/cli/output/unified-diff.ts";
 
 function printed(use: (output: Output) => unknown): string {
   let text = "";

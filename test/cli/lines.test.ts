@@ -1,7 +1,7 @@
 /** The splitting of streams into lines, for import files and for etcd's watches. */
 import { Readable } from "node:stream";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { readLines } from "../../src/cli/lines.ts";
+import { readLines } from "../../src/cli/arguments/lines.ts";
 
 async function linesOf(chunks: readonly string[], lengthMax = 1_000_000): Promise<string[]> {
   return (await Array.fromAsync(readLines(Readable.from(chunks), "FILE", lengthMax))).flat();

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { lockAndRun } from "../../src/cli/commands/lock.ts";
-import { Output } from "../../src/cli/output.ts";
+import { Output } from "../../src/cli/output/output.ts";
 import { QuorateClient } from "../../src/client/index.ts";
 import { until } from "../support/until.ts";
 import { parseJsonLines, PROGRAM, printed } from "./run.ts";

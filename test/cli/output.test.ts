@@ -1,8 +1,13 @@
 /** The formatting of command output for terminals and pipes. */
 import * as fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { displayValue, escapeForTerminal, previewValue, truncate } from "../../src/cli/display.ts";
-import { Output } from "../../src/cli/output.ts";
+import {
+  displayValue,
+  escapeForTerminal,
+  previewValue,
+  truncate,
+} from "../../src/cli/output/display.ts";
+import { Output } from "../../src/cli/output/output.ts";
 import { oneLine } from "../../src/lib/text.ts";
 
 async function printedBy(

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import type { Command } from "commander";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { formatChoices } from "../../src/cli/choices.ts";
+import { formatChoices } from "../../src/cli/arguments/choices.ts";
 import { createProgram } from "../../src/cli/program.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { LONG_TIMEOUTS } from "../support/stable-leader.ts";

@@ -1,7 +1,7 @@
 /** The output of commands at a terminal, and confirmation prompts. */
 import { PassThrough } from "node:stream";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { isConfirmed } from "../../src/cli/input.ts";
+import { isConfirmed } from "../../src/cli/arguments/input.ts";
 import { printed } from "./run.ts";
 import { CliFixture } from "./fixture.ts";
 

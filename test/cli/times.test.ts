@@ -1,7 +1,7 @@
 /** The forms of a time on the command line, also when daylight saving begins or ends. */
 import { execFileSync } from "node:child_process";
 import { afterEach, expect, test, vi } from "vitest";
-import { formatLocalTime, readPoint, readTime } from "../../src/cli/times.ts";
+import { formatLocalTime, readPoint, readTime } from "../../src/cli/arguments/times.ts";
 import { restorePoint } from "../../src/server/config/values.ts";
 
 function inBerlinAt(now: string): void {

@@ -1,6 +1,6 @@
 /** `quorate top`: the cluster at a terminal, and as JSON. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { Output } from "../../src/cli/output.ts";
+import { Output } from "../../src/cli/output/output.ts";
 import { type Overview, printOverview } from "../../src/cli/top/screen.ts";
 import { Cluster } from "../support/cluster.ts";
 import { until } from "../support/until.ts";

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { formatLocalTime } from "../../src/cli/times.ts";
+import { formatLocalTime } from "../../src/cli/arguments/times.ts";
 import { QuorateClient } from "../../src/client/index.ts";
 import { call as request } from "../support/client.ts";
 import { quietTime } from "../support/quiet-time.ts";

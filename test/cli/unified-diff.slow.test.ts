@@ -2,7 +2,7 @@
 import { applyPatch } from "diff";
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { diffOfChange } from "../../src/cli/unified-diff.ts";
+import { diffOfChange } from "../../src/cli/output/unified-diff.ts";
 import { VALUE_BYTES_MAX } from "../../src/core/kv/mvcc/key.ts";
 
 function diff(before, after): string[] {

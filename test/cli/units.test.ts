@@ -1,6 +1,6 @@
 /** Numbers, sizes and times in the output of commands. */
 import { expect, test } from "vitest";
-import { pluralize, formatSize, formatDuration } from "../../src/cli/units.ts";
+import { pluralize, formatSize, formatDuration } from "../../src/cli/output/units.ts";
 
 test("sizes are formatted in B, kB or MB, and never round to zero", () => {
   const sizes = [1, 8_097, 99_999, 100_000, 1_230_000, 150_400_000];

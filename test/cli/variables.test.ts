@@ -3,7 +3,7 @@ import { globSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { Command } from "commander";
 import { expect, test } from "vitest";
-import { normalizeVariables, variableWarnings } from "../../src/cli/variables.ts";
+import { normalizeVariables, variableWarnings } from "../../src/cli/arguments/variables.ts";
 import { addServeCommand } from "../../src/cli/commands/serve.ts";
 import { createProgram } from "../../src/cli/program.ts";
 import { inProcess } from "./in-process.ts";

@@ -9,7 +9,7 @@ import { Agent, buildConnector } from "undici";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { s3ConnectionOf } from "../../src/backup/targets/s3-connection.ts";
 import { ImportSource } from "../../src/cli/etcd-import/source.ts";
-import { GatewayHttp } from "../../src/cli/gateway-http.ts";
+import { GatewayHttp } from "../../src/cli/gateway/gateway-http.ts";
 import { racingConnector } from "../../src/client/address-race.ts";
 import { parseEndpoint } from "../../src/client/endpoint.ts";
 import { HttpClient } from "../../src/client/http-client.ts";

@@ -1,7 +1,7 @@
 /** Puts a change into the variables of the program that `quorate watch` runs. */
 import { isUtf8 } from "node:buffer";
-import type { Change } from "../change-output.ts";
-import { displayKey, keyBytes } from "../display.ts";
+import type { Change } from "../output/change-output.ts";
+import { displayKey, keyBytes } from "../output/display.ts";
 
 /** Linux limits an environment variable, including its name, to 128 KiB. */
 const VARIABLE_BYTES_MAX = 100_000;

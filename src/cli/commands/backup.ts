@@ -4,16 +4,16 @@
  */
 import type { Command } from "commander";
 import { CommandError, EXIT, EXIT_CODES, interruptible } from "../exit.ts";
-import type { Output } from "../output.ts";
+import type { Output } from "../output/output.ts";
 import {
   isStandardOutput,
   type WriteChunk,
   writeOutputFile,
   writeStandardOutput,
-} from "../output-file.ts";
-import { Progress } from "../progress.ts";
+} from "../output/output-file.ts";
+import { Progress } from "../output/progress.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "../session.ts";
-import { formatSize } from "../units.ts";
+import { formatSize } from "../output/units.ts";
 import type { Backup } from "../../client/index.ts";
 import { MalformedError } from "../../lib/bytes.ts";
 

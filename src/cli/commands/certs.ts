@@ -9,9 +9,9 @@ import type { CertsFolder } from "../../server/tls/certs/folder.ts";
 import { InputError } from "../../lib/input-error.ts";
 import { parseList } from "../../lib/parse.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { outputOption } from "../global-options.ts";
-import { Output, type OutputFlags } from "../output.ts";
-import { readMember, integerParser } from "../argument-parsers.ts";
+import { outputOption } from "../arguments/global-options.ts";
+import { Output, type OutputFlags } from "../output/output.ts";
+import { readMember, integerParser } from "../arguments/argument-parsers.ts";
 import { lockDirectory } from "../../core/storage/lock.nodejs.ts";
 import { StorageError } from "../../core/storage/storage-error.ts";
 

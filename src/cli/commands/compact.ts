@@ -1,6 +1,6 @@
 /** `quorate compact`: discards the history before a revision. */
 import type { Command } from "commander";
-import { integerParser } from "../argument-parsers.ts";
+import { integerParser } from "../arguments/argument-parsers.ts";
 import { sessionAction, withExamples } from "../session.ts";
 
 export function addCompactCommand(program: Command): void {

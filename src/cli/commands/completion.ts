@@ -3,7 +3,7 @@
  * command `quorate complete`, so completions always match the installed version.
  */
 import { Argument, type Command, type Option } from "commander";
-import { globalOptions, subcommand } from "../global-options.ts";
+import { globalOptions, subcommand } from "../arguments/global-options.ts";
 
 const SCRIPTS = {
   bash: `_quorate() {

@@ -1,14 +1,14 @@
 /** `quorate del`: deletes one key, all keys with a prefix, or all keys. */
 import { type Command, Option } from "commander";
 import type { WriteConditions } from "../../client/index.ts";
-import { conditionsIn, ifRevisionOption, ifVersionOption } from "../conditions.ts";
+import { conditionsIn, ifRevisionOption, ifVersionOption } from "../arguments/conditions.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { isConfirmed } from "../input.ts";
-import { onlyOnce, readName } from "../argument-parsers.ts";
+import { isConfirmed } from "../arguments/input.ts";
+import { onlyOnce, readName } from "../arguments/argument-parsers.ts";
 import { prepareQuickExit } from "../quick-exit.ts";
 import { type CommonOptions, type Session, withExamples, withSession } from "../session.ts";
 import { undoCommand } from "../undo/command-line.ts";
-import { pluralize } from "../units.ts";
+import { pluralize } from "../output/units.ts";
 
 interface DeleteFlags extends CommonOptions, WriteConditions {
   readonly prefix?: string;

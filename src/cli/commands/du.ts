@@ -1,15 +1,15 @@
 /** `quorate du`: shows which prefixes use the space, in a cluster or in a file. */
 import { type Command, Option } from "commander";
 import type { Usage } from "../../client/index.ts";
-import { integerParser, readName } from "../argument-parsers.ts";
-import { explainSpace, spaceOfCluster } from "../du-space.ts";
-import { identityOption, requireBackupForIdentity } from "../global-options.ts";
-import { checkArguments } from "../input.ts";
-import { displayPrefix, prefixBytes, prefixToJson } from "../named-prefix.ts";
+import { integerParser, readName } from "../arguments/argument-parsers.ts";
+import { explainSpace, spaceOfCluster } from "../du/du-space.ts";
+import { identityOption, requireBackupForIdentity } from "../arguments/global-options.ts";
+import { checkArguments } from "../arguments/input.ts";
+import { displayPrefix, prefixBytes, prefixToJson } from "../output/named-prefix.ts";
 import { runOffline, withTunedHeap } from "../offline-command.ts";
-import type { Output } from "../output.ts";
+import type { Output } from "../output/output.ts";
 import { type CommonOptions, warn, warnIfEmpty, withExamples, withSession } from "../session.ts";
-import { pluralize, formatSize } from "../units.ts";
+import { pluralize, formatSize } from "../output/units.ts";
 
 const DEPTH_MAX = 16;
 const CHILDREN_MAX = 1_000;
@@ -53,7 +53,7 @@ export function addDuCommand(program: Command): void {
     return runOffline(flags, async (output) => {
       checkArguments();
       // Imported here, as the other commands start faster without it.
-      const { usageOfFile } = await withTunedHeap(import("../du-file.ts"));
+      const { usageOfFile } = await withTunedHeap(import("../du/du-file.ts"));
       const { usage, space } = await usageOfFile(file, identity, query);
       await printUsage(usage, output);
       explainSpace(space, isOverview(output));

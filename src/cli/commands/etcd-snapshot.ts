@@ -1,13 +1,13 @@
 /** `quorate etcd-snapshot`: writes an etcd snapshot from the data of stopped members. */
 import type { Command } from "commander";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
-import { outputOption } from "../global-options.ts";
+import { outputOption } from "../arguments/global-options.ts";
 import { runOffline, withTunedHeap } from "../offline-command.ts";
-import type { Output, OutputFlags } from "../output.ts";
-import { isStandardOutput, type WriteChunk, writeOutputFile } from "../output-file.ts";
-import { Progress } from "../progress.ts";
+import type { Output, OutputFlags } from "../output/output.ts";
+import { isStandardOutput, type WriteChunk, writeOutputFile } from "../output/output-file.ts";
+import { Progress } from "../output/progress.ts";
 import { warn } from "../session.ts";
-import { pluralize, formatSize } from "../units.ts";
+import { pluralize, formatSize } from "../output/units.ts";
 
 const NOTES = `
 Stop all members first, in any order. The snapshot has the whole log of the newest directory, and

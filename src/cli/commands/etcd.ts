@@ -1,8 +1,8 @@
 /** `quorate etcd`: runs a node with etcd's configuration. */
 import type { Command } from "commander";
-import { isNamedEtcd } from "../etcd-arguments.ts";
+import { isNamedEtcd } from "../arguments/etcd-arguments.ts";
 import { exitOnOutputError } from "../session.ts";
-import { variableWarnings } from "../variables.ts";
+import { variableWarnings } from "../arguments/variables.ts";
 import { start } from "./serve.ts";
 import { setProcessName } from "../../server/process/process-name.ts";
 import { parseArguments } from "../../server/config/etcd/sources.ts";

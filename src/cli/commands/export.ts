@@ -1,16 +1,16 @@
 /** `quorate export`: prints the keys at one revision, in the format of `quorate import json`. */
 import { Buffer } from "node:buffer";
 import type { Command } from "commander";
-import type { GatewayKey, KeysPage } from "../etcd-gateway.ts";
+import type { GatewayKey, KeysPage } from "../gateway/etcd-gateway.ts";
 import { CommandError, EXIT_CODES, interruptible } from "../exit.ts";
 import { noLeaderError } from "../no-leader.ts";
-import { outputOption } from "../global-options.ts";
+import { outputOption } from "../arguments/global-options.ts";
 import { historyAt } from "../history/revision-times.ts";
-import { truncate } from "../display.ts";
-import { valueToJson } from "../entry-output.ts";
-import { type ListItem, Output } from "../output.ts";
-import { writeStandardOutput } from "../output-file.ts";
-import { Progress } from "../progress.ts";
+import { truncate } from "../output/display.ts";
+import { valueToJson } from "../output/entry-output.ts";
+import { type ListItem, Output } from "../output/output.ts";
+import { writeStandardOutput } from "../output/output-file.ts";
+import { Progress } from "../output/progress.ts";
 import { type ExportPage, remainingTtls } from "../remaining-ttls.ts";
 import {
   type CommonOptions,
@@ -19,8 +19,8 @@ import {
   withCommonOptions,
   withSession,
 } from "../session.ts";
-import { atOption } from "../at-option.ts";
-import { pluralize } from "../units.ts";
+import { atOption } from "../arguments/at-option.ts";
+import { pluralize } from "../output/units.ts";
 
 /** The maximum number of keys per request. Pages have fewer keys if the values are large. */
 const PAGE_KEYS = 1_000;
@@ -100,7 +100,9 @@ async function* pagesOf(
   signal: AbortSignal,
 ): AsyncGenerator<ExportPage> {
   // Imported here, as the server and --help start faster without undici.
-  const { createGatewayClient, gatewayPrefixRange, keyAfter } = await import("../etcd-gateway.ts");
+  const { createGatewayClient, gatewayPrefixRange, keyAfter } = await import(
+    "../gateway/etcd-gateway.ts"
+  );
   const gateway = createGatewayClient(access);
   const range = gatewayPrefixRange(prefix);
   let revision = wantedRevision;

@@ -1,14 +1,18 @@
 /** `quorate history`: lists the past changes of a key or a prefix. */
 import type { Command } from "commander";
-import { integerParser, onlyOnce, readName } from "../argument-parsers.ts";
+import { integerParser, onlyOnce, readName } from "../arguments/argument-parsers.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { diffOption, identityOption, requireBackupForIdentity } from "../global-options.ts";
+import {
+  diffOption,
+  identityOption,
+  requireBackupForIdentity,
+} from "../arguments/global-options.ts";
 import type { HistoryQuery } from "../history/sources.ts";
-import { checkArguments } from "../input.ts";
+import { checkArguments } from "../arguments/input.ts";
 import { runOffline } from "../offline-command.ts";
 import { prepareQuickExit } from "../quick-exit.ts";
 import { type CommonOptions, withExamples, withSession } from "../session.ts";
-import { readPoint, readRestorePoint } from "../times.ts";
+import { readPoint, readRestorePoint } from "../arguments/times.ts";
 
 interface Flags extends CommonOptions, Omit<HistoryQuery, "key"> {
   readonly limit?: number;

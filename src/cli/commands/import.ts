@@ -5,7 +5,7 @@ import type { DumpReader } from "../dumps/dump-entry.ts";
 import { interruptible } from "../exit.ts";
 import { addEtcdImport } from "../etcd-import/command.ts";
 import { importKeys } from "../dumps/import-keys.ts";
-import { isStandardInput } from "../input.ts";
+import { isStandardInput } from "../arguments/input.ts";
 import { type CommonOptions, withCommonOptions, withSession } from "../session.ts";
 
 interface Format {

@@ -1,10 +1,10 @@
 /** `quorate inspect`: shows a data directory, also while its node runs, or checks backups. */
 import { type Command, Option } from "commander";
 import { CommandError, EXIT } from "../exit.ts";
-import { identityOption, outputOption } from "../global-options.ts";
+import { identityOption, outputOption } from "../arguments/global-options.ts";
 import { printEtcdSnapshotReport } from "../inspect/etcd-output.ts";
-import type { OutputFlags } from "../output.ts";
-import { integerParser } from "../argument-parsers.ts";
+import type { OutputFlags } from "../output/output.ts";
+import { integerParser } from "../arguments/argument-parsers.ts";
 import { runOffline, withTunedHeap } from "../offline-command.ts";
 
 /** How many entries are shown without --from. */

@@ -1,12 +1,18 @@
 /** `quorate get`, `put` and `increment`. */
 import { type Command, Option } from "commander";
 import type { Entry, PutOptions, ReadOptions, Value } from "../../client/index.ts";
-import { displayValue } from "../display.ts";
-import { entryFormatter, entryToJson, valueToJson } from "../entry-output.ts";
+import { displayValue } from "../output/display.ts";
+import { entryFormatter, entryToJson, valueToJson } from "../output/entry-output.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { withRawOption } from "../global-options.ts";
-import { readStandardInput } from "../input.ts";
-import { keyArgument, readLeaseId, readTtl, integerParser, onlyOnce } from "../argument-parsers.ts";
+import { withRawOption } from "../arguments/global-options.ts";
+import { readStandardInput } from "../arguments/input.ts";
+import {
+  keyArgument,
+  readLeaseId,
+  readTtl,
+  integerParser,
+  onlyOnce,
+} from "../arguments/argument-parsers.ts";
 import {
   type CommonOptions,
   sessionAction,
@@ -14,10 +20,10 @@ import {
   withExamples,
   withSession,
 } from "../session.ts";
-import { atOption } from "../at-option.ts";
-import { conditionsIn, ifRevisionOption, ifVersionOption } from "../conditions.ts";
+import { atOption } from "../arguments/at-option.ts";
+import { conditionsIn, ifRevisionOption, ifVersionOption } from "../arguments/conditions.ts";
 import { prepareQuickExit } from "../quick-exit.ts";
-import { formatLocalTime } from "../times.ts";
+import { formatLocalTime } from "../arguments/times.ts";
 import { oneLine } from "../../lib/text.ts";
 
 interface GetFlags extends CommonOptions {

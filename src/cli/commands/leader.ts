@@ -1,7 +1,7 @@
 /** `quorate leader`: shows the leader, and transfers leadership. */
 import type { Command } from "commander";
 import type { LeaderStatus } from "../../client/index.ts";
-import { readMember } from "../argument-parsers.ts";
+import { readMember } from "../arguments/argument-parsers.ts";
 import { sessionAction, type Session, withExamples } from "../session.ts";
 
 export function addLeaderCommand(program: Command): void {

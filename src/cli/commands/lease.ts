@@ -2,9 +2,9 @@
 import type { Command } from "commander";
 import type { LeaseState } from "../../client/index.ts";
 import { interruptible } from "../exit.ts";
-import { readLeaseId, readTtl, formatExactDuration } from "../argument-parsers.ts";
+import { readLeaseId, readTtl, formatExactDuration } from "../arguments/argument-parsers.ts";
 import { addSubcommand, type Session, sessionAction, warnIfEmpty } from "../session.ts";
-import { formatTimeLeft } from "../units.ts";
+import { formatTimeLeft } from "../output/units.ts";
 import { oneLine } from "../../lib/text.ts";
 
 /** Adds `lease` and its subcommands. */

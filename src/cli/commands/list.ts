@@ -2,9 +2,9 @@
 import { Buffer } from "node:buffer";
 import { type Command, Option } from "commander";
 import type { Entry, ListOptions, Page } from "../../client/index.ts";
-import { entryFormatter } from "../entry-output.ts";
-import type { ListFormatter } from "../output.ts";
-import { readName, integerParser } from "../argument-parsers.ts";
+import { entryFormatter } from "../output/entry-output.ts";
+import type { ListFormatter } from "../output/output.ts";
+import { readName, integerParser } from "../arguments/argument-parsers.ts";
 import {
   type CommonOptions,
   sessionAction,
@@ -12,7 +12,7 @@ import {
   warnIfEmpty,
   withExamples,
 } from "../session.ts";
-import { atOption } from "../at-option.ts";
+import { atOption } from "../arguments/at-option.ts";
 
 interface ListFlags extends CommonOptions {
   readonly limit?: number;

@@ -8,7 +8,12 @@ import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { UNIT_MS } from "../../lib/parse.ts";
 import { runProgram, splitAtDashes } from "../child/run-program.ts";
 import { CommandError, EXIT, Interrupted, interruptible } from "../exit.ts";
-import { durationParser, readName, readTtl, formatExactDuration } from "../argument-parsers.ts";
+import {
+  durationParser,
+  readName,
+  readTtl,
+  formatExactDuration,
+} from "../arguments/argument-parsers.ts";
 import {
   type CommonOptions,
   type Session,

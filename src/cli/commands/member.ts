@@ -3,10 +3,10 @@ import { Argument, type Command } from "commander";
 import type { ClusterStatus, Member } from "../../client/index.ts";
 import { replaceMember } from "../member-replacement.ts";
 import { noLeaderError } from "../no-leader.ts";
-import type { ListItem } from "../output.ts";
-import { readMember, readUrl } from "../argument-parsers.ts";
+import type { ListItem } from "../output/output.ts";
+import { readMember, readUrl } from "../arguments/argument-parsers.ts";
 import { addSubcommand, type Session, sessionAction, withExamples } from "../session.ts";
-import { formatDuration } from "../units.ts";
+import { formatDuration } from "../output/units.ts";
 
 /** A subcommand that changes the membership and has no options of its own. */
 interface MembershipCommand {

@@ -2,11 +2,16 @@
 import { type Command, InvalidArgumentError } from "commander";
 import type { Quota } from "../../client/index.ts";
 import { parseSize } from "../../lib/parse.ts";
-import { type AllKeysFlag, allKeysOption, prefixArgument, selectedPrefix } from "../all-keys.ts";
-import { integerParser } from "../argument-parsers.ts";
-import { displayPrefix, prefixBytes, prefixToJson } from "../named-prefix.ts";
+import {
+  type AllKeysFlag,
+  allKeysOption,
+  prefixArgument,
+  selectedPrefix,
+} from "../arguments/all-keys.ts";
+import { integerParser } from "../arguments/argument-parsers.ts";
+import { displayPrefix, prefixBytes, prefixToJson } from "../output/named-prefix.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import type { ListItem } from "../output.ts";
+import type { ListItem } from "../output/output.ts";
 import {
   addSubcommand,
   type CommonOptions,
@@ -15,7 +20,7 @@ import {
   warnIfEmpty,
   withSession,
 } from "../session.ts";
-import { pluralize, formatSize } from "../units.ts";
+import { pluralize, formatSize } from "../output/units.ts";
 
 /** A limit is Infinity if it is to be removed. */
 interface SetFlags extends CommonOptions, AllKeysFlag {

@@ -1,9 +1,9 @@
 /** `quorate recover`: the last resort, if a majority of the nodes, or the only one, is lost. */
 import type { Command } from "commander";
 import { CommandError, EXIT } from "../exit.ts";
-import { outputOption } from "../global-options.ts";
-import { Output, type OutputFlags } from "../output.ts";
-import { integerParser } from "../argument-parsers.ts";
+import { outputOption } from "../arguments/global-options.ts";
+import { Output, type OutputFlags } from "../output/output.ts";
+import { integerParser } from "../arguments/argument-parsers.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../../server/config/config.ts";
 import { runOffline } from "../offline-command.ts";
 import type { Loss, RecoverOptions } from "../../server/offline/recover.ts";

@@ -1,11 +1,11 @@
 /** `quorate restore`: creates the data directory of one member of a new cluster from a backup. */
 import type { Command } from "commander";
-import { identityOption, outputOption } from "../global-options.ts";
-import { Output, type OutputFlags } from "../output.ts";
-import { Progress } from "../progress.ts";
+import { identityOption, outputOption } from "../arguments/global-options.ts";
+import { Output, type OutputFlags } from "../output/output.ts";
+import { Progress } from "../output/progress.ts";
 import { warn } from "../session.ts";
-import { formatLocalTime, readRestorePoint } from "../times.ts";
-import { formatSize, pluralize } from "../units.ts";
+import { formatLocalTime, readRestorePoint } from "../arguments/times.ts";
+import { formatSize, pluralize } from "../output/units.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../../server/config/config.ts";
 import { formatRestorePoint } from "../../server/config/values.ts";
 import { runOffline, withTunedHeap } from "../offline-command.ts";

@@ -4,8 +4,8 @@ import { isatty } from "node:tty";
 import { type Command, Option } from "commander";
 import about from "../../../package.json" with { type: "json" };
 import { NOHUP } from "../exit.ts";
-import { locationWithoutLogin } from "../secrets.ts";
-import { variableWarnings } from "../variables.ts";
+import { locationWithoutLogin } from "../arguments/secrets.ts";
+import { variableWarnings } from "../arguments/variables.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import { ignoredVariableWarnings } from "../../server/config/etcd/sources.ts";
 import {

@@ -5,10 +5,10 @@ import { QuorateError } from "../../client/error.ts";
 import type { EndpointStatus, NodeStatus } from "../../client/index.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { noLeaderError } from "../no-leader.ts";
-import type { Row } from "../output.ts";
+import type { Row } from "../output/output.ts";
 import { sessionAction, type Session, messageWithHint, withCommonOptions } from "../session.ts";
-import { formatLocalTime } from "../times.ts";
-import { formatTimeLeft } from "../units.ts";
+import { formatLocalTime } from "../arguments/times.ts";
+import { formatTimeLeft } from "../output/units.ts";
 
 export function addStatusCommand(program: Command): void {
   const command = program.command("status").description("Show the status of each endpoint.");

@@ -1,8 +1,8 @@
 /** `quorate token …`: API tokens for programs. */
 import type { Command } from "commander";
 import type { Token } from "../../client/index.ts";
-import { readName, readTtl } from "../argument-parsers.ts";
-import { withRawOption } from "../global-options.ts";
+import { readName, readTtl } from "../arguments/argument-parsers.ts";
+import { withRawOption } from "../arguments/global-options.ts";
 import {
   addSubcommand,
   type CommonOptions,
@@ -10,7 +10,7 @@ import {
   type Session,
   warnIfEmpty,
 } from "../session.ts";
-import { formatTimeLeft } from "../units.ts";
+import { formatTimeLeft } from "../output/units.ts";
 
 interface TokenFlags extends CommonOptions {
   readonly for?: string;

@@ -6,7 +6,7 @@ import { isTransient, QuorateError } from "../../client/error.ts";
 import { LinkedController } from "../../client/linked-controller.ts";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { interruptible } from "../exit.ts";
-import { Output } from "../output.ts";
+import { Output } from "../output/output.ts";
 import { sessionAction, type Session, withCommonOptions } from "../session.ts";
 import { type Overview, printOverview } from "../top/screen.ts";
 import { printTraffic } from "../top/traffic.ts";

@@ -7,10 +7,10 @@ import {
   prefixArgument,
   readPrefix,
   selectedPrefix,
-} from "../all-keys.ts";
+} from "../arguments/all-keys.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { nonEmptyParser, onlyOnce, readName } from "../argument-parsers.ts";
-import { describeRights } from "../permission-text.ts";
+import { nonEmptyParser, onlyOnce, readName } from "../arguments/argument-parsers.ts";
+import { describeRights } from "../output/permission-text.ts";
 import {
   addSubcommand,
   type CommonOptions,

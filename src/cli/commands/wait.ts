@@ -6,7 +6,7 @@ import type { Projection } from "../../client/follow.ts";
 import { LinkedController } from "../../client/linked-controller.ts";
 import { backoffMs, pause } from "../../client/retries.ts";
 import { UNIT_MS } from "../../lib/parse.ts";
-import { durationParser, formatExactDuration, keyArgument } from "../argument-parsers.ts";
+import { durationParser, formatExactDuration, keyArgument } from "../arguments/argument-parsers.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { prepareQuickExit } from "../quick-exit.ts";
 import {

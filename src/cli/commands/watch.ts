@@ -1,12 +1,17 @@
 /** `quorate watch`: prints changes as they happen, or runs a program for each of them. */
 import { Argument, type Command, Option } from "commander";
 import type { WatchEvent, WatchEventKind, WatchOptions } from "../../client/index.ts";
-import { changeFormatter } from "../change-output.ts";
+import { changeFormatter } from "../output/change-output.ts";
 import { problemOfChange, type VariableOptions, variablesOf } from "../child/change-variables.ts";
 import { runProgram, splitAtDashes } from "../child/run-program.ts";
-import type { Output } from "../output.ts";
+import type { Output } from "../output/output.ts";
 import { CommandError, EXIT, EXIT_CODES, interruptible } from "../exit.ts";
-import { readEventKinds, readName, integerParser, onlyOnce } from "../argument-parsers.ts";
+import {
+  readEventKinds,
+  readName,
+  integerParser,
+  onlyOnce,
+} from "../arguments/argument-parsers.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "../session.ts";
 
 interface WatchFlags extends CommonOptions {

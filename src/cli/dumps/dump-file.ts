@@ -6,7 +6,7 @@ import { createGunzip } from "node:zlib";
 import { InputError } from "../../lib/input-error.ts";
 import { checkSize, MIB } from "../../lib/read-input.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { isStandardInput, standardInput } from "../input.ts";
+import { isStandardInput, standardInput } from "../arguments/input.ts";
 import type { DumpEntries, DumpReader } from "./dump-entry.ts";
 
 /** The first bytes of compressed files, in hexadecimal. Only gzip is read. */

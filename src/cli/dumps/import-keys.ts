@@ -4,10 +4,10 @@ import { QuorateError } from "../../client/error.ts";
 import { bufferOf } from "../../lib/buffer.nodejs.ts";
 import type { DumpEntries, DumpEntry, DumpKey } from "./dump-entry.ts";
 import { EXIT } from "../exit.ts";
-import { Progress } from "../progress.ts";
+import { Progress } from "../output/progress.ts";
 import { TTL_MIN_MS } from "../../client/arguments.ts";
 import type { Session } from "../session.ts";
-import { pluralize } from "../units.ts";
+import { pluralize } from "../output/units.ts";
 import { acceptWithoutValues } from "../without-values.ts";
 
 /** Below the server's limit, to keep the latency low for other writes. */

@@ -4,7 +4,7 @@ import { jsonProblem } from "../../lib/json-problem.ts";
 import { checkSize } from "../../lib/read-input.nodejs.ts";
 import { mayRepeatFields, repeatedFieldIn, repeatedFields } from "../../lib/repeated-fields.ts";
 import { decodeStream } from "../../lib/text.nodejs.ts";
-import { readLines } from "../lines.ts";
+import { readLines } from "../arguments/lines.ts";
 import {
   entryPlaces,
   JSON_BYTES_MAX,

@@ -2,10 +2,10 @@
 import { type Command, Option } from "commander";
 import { completeEndpoint, parseEndpoint } from "../../client/endpoint.ts";
 import type { TlsOptions } from "../../client/tls-options.ts";
-import { resolveUserAndPassword } from "../credentials.ts";
-import { nonEmptyParser, onlyOnce, readEndpoints } from "../argument-parsers.ts";
+import { resolveUserAndPassword } from "../arguments/credentials.ts";
+import { nonEmptyParser, onlyOnce, readEndpoints } from "../arguments/argument-parsers.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "../session.ts";
-import { readTlsFiles } from "../tls-flags.ts";
+import { readTlsFiles } from "../arguments/tls-flags.ts";
 
 interface ImportFlags extends CommonOptions {
   readonly from: readonly string[];

@@ -3,7 +3,7 @@ import { Buffer } from "node:buffer";
 import { createClient } from "@connectrpc/connect";
 import { type KeyValue, KV } from "../../etcd/proto/etcd_pb.ts";
 import { byteString } from "../../lib/bytes.ts";
-import { gatewayPrefixRange } from "../etcd-gateway.ts";
+import { gatewayPrefixRange } from "../gateway/etcd-gateway.ts";
 import type { ImportSource } from "./source.ts";
 import type { ImportTarget } from "./target.ts";
 

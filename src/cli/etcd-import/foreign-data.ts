@@ -7,7 +7,7 @@ import { Lease } from "../../etcd/proto/etcd_pb.ts";
 import { textToByteString } from "../../lib/buffer.nodejs.ts";
 import { byteString } from "../../lib/bytes.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { pluralize } from "../units.ts";
+import { pluralize } from "../output/units.ts";
 import type { ImportSource } from "./source.ts";
 import type { ImportTarget } from "./target.ts";
 

@@ -16,10 +16,10 @@ import {
   type KeysPage,
   gatewayPrefixRange,
   type WatchMessage,
-} from "../etcd-gateway.ts";
+} from "../gateway/etcd-gateway.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import type { Session } from "../session.ts";
-import { pluralize } from "../units.ts";
+import { pluralize } from "../output/units.ts";
 import { compareKeys } from "./compare.ts";
 import { refuseLeaseOfOthers } from "./foreign-data.ts";
 

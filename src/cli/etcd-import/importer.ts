@@ -17,10 +17,10 @@ import { Auth, type Event, Event_EventType, type WatchResponse } from "../../etc
 import { type Key, keyFromBytes } from "../../core/kv/mvcc/key.ts";
 import { MalformedError, uint64Of } from "../../lib/bytes.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
-import { Output } from "../output.ts";
-import { Progress } from "../progress.ts";
+import { Output } from "../output/output.ts";
+import { Progress } from "../output/progress.ts";
 import type { Session } from "../session.ts";
-import { pluralize, formatSize } from "../units.ts";
+import { pluralize, formatSize } from "../output/units.ts";
 import { AccessError } from "./access-error.ts";
 import { Batches, VALUE_BYTES_MAX } from "./batches.ts";
 import { type Comparison, compare } from "./compare.ts";

@@ -12,7 +12,7 @@ import { Users } from "../../client/users.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
 import type { KeyValue, LeaseId } from "../../core/kv/mvcc/version.ts";
 import { textToByteString } from "../../lib/buffer.nodejs.ts";
-import { createGatewayClient } from "../etcd-gateway.ts";
+import { createGatewayClient } from "../gateway/etcd-gateway.ts";
 import { AccessError } from "./access-error.ts";
 
 /** A key that is not UTF-8 is an object, with the key in base64. */

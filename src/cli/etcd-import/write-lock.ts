@@ -5,7 +5,7 @@
 import { QuorateError } from "../../client/error.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
 import { FIXED_RULES } from "../../core/kv/rules.ts";
-import { gatewayPrefixRange } from "../etcd-gateway.ts";
+import { gatewayPrefixRange } from "../gateway/etcd-gateway.ts";
 import type { ImportTarget } from "./target.ts";
 
 const RENEW_MS = FIXED_RULES.importLockMs / 4;

@@ -1,10 +1,10 @@
 /** `quorate push`, `pull` and `copy`: between a folder's files and prefixes of keys. */
 import { Argument, type Command, InvalidArgumentError, Option } from "commander";
-import { integerParser, onlyOnce, readName } from "../argument-parsers.ts";
-import { atOption } from "../at-option.ts";
+import { integerParser, onlyOnce, readName } from "../arguments/argument-parsers.ts";
+import { atOption } from "../arguments/at-option.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { diffOption } from "../global-options.ts";
-import { requireTerminal } from "../input.ts";
+import { diffOption } from "../arguments/global-options.ts";
+import { requireTerminal } from "../arguments/input.ts";
 import { splitAtDashes } from "../child/run-program.ts";
 import {
   type CommandKind,

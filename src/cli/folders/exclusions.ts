@@ -2,8 +2,8 @@
 import type { Minimatch } from "minimatch";
 import { byteStringToText } from "../../lib/buffer.nodejs.ts";
 import { quote } from "../../lib/text.ts";
-import { Output } from "../output.ts";
-import { Progress } from "../progress.ts";
+import { Output } from "../output/output.ts";
+import { Progress } from "../output/progress.ts";
 import { segmentsOf } from "./names.ts";
 
 /** Whether a name, or a folder above it, is excluded. A folder's name ends with a slash. */

@@ -6,7 +6,7 @@ import { getSystemErrorMessage } from "node:util";
 import { textToByteString } from "../../lib/buffer.nodejs.ts";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { displayValue } from "../display.ts";
+import { displayValue } from "../output/display.ts";
 
 /** A file that has just become a link is not followed, and one that is now a FIFO cannot block. */
 const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;

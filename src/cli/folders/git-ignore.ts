@@ -16,7 +16,7 @@ import { byteStringToText, textToByteString } from "../../lib/buffer.nodejs.ts";
 import { InputError } from "../../lib/input-error.ts";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { decodeLeniently } from "../../lib/text.nodejs.ts";
-import { displayValue } from "../display.ts";
+import { displayValue } from "../output/display.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { type Folder, hasCode, parentOf } from "./folder.ts";
 import { segmentsOf } from "./names.ts";

@@ -4,7 +4,7 @@
  */
 import { type LockReason, lockReasonOf } from "../../client/undo.ts";
 import { endOfPrefix } from "../../lib/bytes.ts";
-import type { EtcdGateway, KeysPage } from "../etcd-gateway.ts";
+import type { EtcdGateway, KeysPage } from "../gateway/etcd-gateway.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import type { Session } from "../session.ts";
 
@@ -51,7 +51,7 @@ export class LockKeys {
     signal?: AbortSignal,
   ): Promise<Map<string, LockReason>> {
     // Imported here, as most prefixes have no candidates.
-    const { createGatewayClient } = await import("../etcd-gateway.ts");
+    const { createGatewayClient } = await import("../gateway/etcd-gateway.ts");
     this.#gateway ??= createGatewayClient(this.#access);
     const locks = new Map<string, LockReason>();
     const left = [...candidates.keys()].sort().reverse();

@@ -3,8 +3,8 @@
  * compare only the changed names, so the cost of a change does not depend on the number of keys.
  */
 import type { LockReason } from "../../client/undo.ts";
-import { Output } from "../output.ts";
-import { Progress } from "../progress.ts";
+import { Output } from "../output/output.ts";
+import { Progress } from "../output/progress.ts";
 import type { IsExcluded } from "./exclusions.ts";
 import type { Folder } from "./folder.ts";
 import { KeyTree } from "./key-tree.ts";

@@ -4,7 +4,7 @@
  */
 import { Buffer, isUtf8 } from "node:buffer";
 import { byteStringToText } from "../../lib/buffer.nodejs.ts";
-import { LOCK_REASONS } from "../step-preview.ts";
+import { LOCK_REASONS } from "../steps/step-preview.ts";
 
 /** Why a key is not written as a file. */
 export const SKIP_REASONS = {

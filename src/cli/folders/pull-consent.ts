@@ -1,7 +1,7 @@
 /** Keeps a pull from emptying the wrong folder, because deleted files cannot be restored. */
 import { CommandError, EXIT } from "../exit.ts";
-import { isConfirmed } from "../input.ts";
-import { pluralize } from "../units.ts";
+import { isConfirmed } from "../arguments/input.ts";
+import { pluralize } from "../output/units.ts";
 import type { Folder } from "./folder.ts";
 import { isFolderName } from "./names.ts";
 import { removalsOf } from "./pull-apply.ts";

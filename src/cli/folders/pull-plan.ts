@@ -3,8 +3,8 @@
  * Each folder on a path is checked before anything in it, so no link is ever followed.
  */
 import type { Stats } from "node:fs";
-import type { Progress } from "../progress.ts";
-import { pluralize } from "../units.ts";
+import type { Progress } from "../output/progress.ts";
+import { pluralize } from "../output/units.ts";
 import { type Folder, hasCode, readWholeFile } from "./folder.ts";
 import { isFolderNode, type KeyNode } from "./key-tree.ts";
 import { fold, isTooDeep, resemblesReserved, segmentsOf, type SkipReason } from "./names.ts";

@@ -1,6 +1,6 @@
 /** Prints what a pull has done, or would do. */
 import { oneLine } from "../../lib/text.ts";
-import type { Output } from "../output.ts";
+import type { Output } from "../output/output.ts";
 import {
   countFields,
   type Counts,
@@ -8,7 +8,7 @@ import {
   noCounts,
   planText,
   resultText,
-} from "../step-preview.ts";
+} from "../steps/step-preview.ts";
 import type { Folder } from "./folder.ts";
 import type { Mirror } from "./mirror.ts";
 import { SKIP_REASONS, type SkipReason } from "./names.ts";

@@ -8,7 +8,7 @@ import { follow, type Followed } from "../../client/follow.ts";
 import { listPage } from "../../client/lists.ts";
 import { backoffMs, pause } from "../../client/retries.ts";
 import { mayBeLockKey } from "../../client/undo.ts";
-import { formatExactDuration } from "../argument-parsers.ts";
+import { formatExactDuration } from "../arguments/argument-parsers.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { messageWithHint, type Session } from "../session.ts";
 import { ChangedKeys } from "./changed-keys.ts";

@@ -1,6 +1,6 @@
 /** Keeps a push from uploading the files that Git ignores, which often hold secrets. */
 import { CommandError, EXIT } from "../exit.ts";
-import { pluralize } from "../units.ts";
+import { pluralize } from "../output/units.ts";
 import type { Folder } from "./folder.ts";
 import { GitIgnore } from "./git-ignore.ts";
 import type { FolderContent } from "./push-source.ts";

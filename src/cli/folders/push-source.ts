@@ -4,8 +4,8 @@ import { lstatSync, readlinkSync, realpathSync, type Stats, statSync } from "nod
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../core/kv/mvcc/key.ts";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import type { Progress } from "../progress.ts";
-import { pluralize } from "../units.ts";
+import type { Progress } from "../output/progress.ts";
+import { pluralize } from "../output/units.ts";
 import type { IsExcluded } from "./exclusions.ts";
 import { type Folder, readWholeFile } from "./folder.ts";
 import { isReserved, isTooDeep, segmentsOf } from "./names.ts";

@@ -13,8 +13,8 @@ import {
   WriteSize,
 } from "../../client/undo-transactions.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
-import type { Progress } from "../progress.ts";
-import { keepSteps, saveSteps } from "../saved-steps.ts";
+import type { Progress } from "../output/progress.ts";
+import { keepSteps, saveSteps } from "../steps/saved-steps.ts";
 import type { Session } from "../session.ts";
 import {
   approve,
@@ -29,10 +29,10 @@ import {
   requireRoom,
   resultText,
   writesOf,
-} from "../step-preview.ts";
-import { senderOf, writingOf } from "../step-writing.ts";
+} from "../steps/step-preview.ts";
+import { senderOf, writingOf } from "../steps/step-writing.ts";
 import { adviceAfterStop, undoAdvice, type Written } from "../undo/advice.ts";
-import { pluralize } from "../units.ts";
+import { pluralize } from "../output/units.ts";
 
 export interface WriteFlags {
   readonly delete?: boolean;

@@ -15,8 +15,8 @@ import { must } from "../../lib/assert.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import type { HistoryQuery, HistorySource } from "./sources.ts";
 import { warn } from "../session.ts";
-import { type PointInTime, withLocalTimes } from "../times.ts";
-import type { Change } from "../change-output.ts";
+import { type PointInTime, withLocalTimes } from "../arguments/times.ts";
+import type { Change } from "../output/change-output.ts";
 
 interface Moment {
   readonly revision: number;

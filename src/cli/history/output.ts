@@ -12,11 +12,11 @@ import { formatTime, oncePerSecond } from "../../lib/time.nodejs.ts";
 import { TIMES_MAX } from "./revision-times.ts";
 import { type Row, rowsOf } from "./rows.ts";
 import type { HistoryQuery, HistorySource } from "./sources.ts";
-import { displayKey } from "../display.ts";
-import { type Formatter, type Output, resultOf } from "../output.ts";
+import { displayKey } from "../output/display.ts";
+import { type Formatter, type Output, resultOf } from "../output/output.ts";
 import { warn, warnIfEmpty } from "../session.ts";
-import { formatLocalTime } from "../times.ts";
-import { type Change, changeFormatter } from "../change-output.ts";
+import { formatLocalTime } from "../arguments/times.ts";
+import { type Change, changeFormatter } from "../output/change-output.ts";
 
 interface HistoryOptions extends HistoryQuery {
   readonly limit?: number;
@@ -34,7 +34,7 @@ export async function printHistory(
   output: Output,
   { key: only, prefix, limit, since, prev: previous = false, diff = false }: HistoryOptions,
 ): Promise<void> {
-  const diffs = diff ? await import("../unified-diff.ts") : null;
+  const diffs = diff ? await import("../output/unified-diff.ts") : null;
   const formatter = rowFormatter(output, { previous, diff });
   const print = async (rows: readonly Row[]): Promise<void> => {
     const times = await source.timesOf(rows.map(({ change }) => change));

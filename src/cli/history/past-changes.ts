@@ -2,7 +2,7 @@
 import type { Caller } from "../../client/caller.ts";
 import { LinkedController } from "../../client/linked-controller.ts";
 import { batchesOf, checkOptions } from "../../client/watch.ts";
-import type { Change } from "../change-output.ts";
+import type { Change } from "../output/change-output.ts";
 import { CommandError, EXIT } from "../exit.ts";
 
 interface Wanted {

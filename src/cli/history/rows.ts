@@ -1,5 +1,5 @@
 /** Makes the rows of `quorate history`. In the table, a large write or delete is one row. */
-import type { Change } from "../change-output.ts";
+import type { Change } from "../output/change-output.ts";
 import type { HistorySource } from "./sources.ts";
 
 /** A change, or `count` changes of one kind and one revision, from `change` to `last`. */

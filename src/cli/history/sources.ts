@@ -5,8 +5,8 @@ import { hidesRenewals } from "../../client/lock-renewals.ts";
 import { pastChanges } from "./past-changes.ts";
 import { historyAt, timeReader } from "./revision-times.ts";
 import { type Session, warn } from "../session.ts";
-import type { PointInTime } from "../times.ts";
-import type { Change } from "../change-output.ts";
+import type { PointInTime } from "../arguments/times.ts";
+import type { Change } from "../output/change-output.ts";
 
 export interface HistoryQuery {
   readonly key: string | undefined;

@@ -7,10 +7,10 @@ import { isDamage } from "../../backup/reading/replay.ts";
 import { reasonOf } from "../../backup/targets/target.ts";
 import { formatTime } from "../../lib/time.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import type { Output } from "../output.ts";
+import type { Output } from "../output/output.ts";
 import { warn } from "../session.ts";
-import { formatLocalTime } from "../times.ts";
-import { pluralize } from "../units.ts";
+import { formatLocalTime } from "../arguments/times.ts";
+import { pluralize } from "../output/units.ts";
 import { oneLine } from "../../lib/text.ts";
 
 /**

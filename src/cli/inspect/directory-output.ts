@@ -1,7 +1,7 @@
 /** Prints what `quorate inspect` has found in a data directory. */
 import { Buffer } from "node:buffer";
-import { truncate, decodeUtf8 } from "../display.ts";
-import type { Output, Row } from "../output.ts";
+import { truncate, decodeUtf8 } from "../output/display.ts";
+import type { Output, Row } from "../output/output.ts";
 import { warn } from "../session.ts";
 import type { LazyEntries } from "../../core/storage/entry-ranges.ts";
 import { isRecovering } from "../../core/raft/recovering.ts";

@@ -1,7 +1,7 @@
 /** Prints what `quorate inspect` has found in an etcd snapshot. */
 import type { EtcdSnapshotReport } from "../../server/bootstrap/swap/etcd-check.ts";
-import type { Output } from "../output.ts";
-import { pluralize, formatSize } from "../units.ts";
+import type { Output } from "../output/output.ts";
+import { pluralize, formatSize } from "../output/units.ts";
 import { oneLine } from "../../lib/text.ts";
 
 /** Prints a few lines of text, or one JSON document. */

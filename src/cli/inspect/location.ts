@@ -13,11 +13,11 @@ import { isS3, splitObject } from "../../backup/targets/open-target.ts";
 import { CLUSTER_PREFIX, parseBackupName } from "../../backup/targets/target.ts";
 import { formatTime } from "../../lib/time.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { Output } from "../output.ts";
-import { Progress } from "../progress.ts";
+import { Output } from "../output/output.ts";
+import { Progress } from "../output/progress.ts";
 import { warn } from "../session.ts";
-import { formatLocalTime } from "../times.ts";
-import { formatSize, pluralize } from "../units.ts";
+import { formatLocalTime } from "../arguments/times.ts";
+import { formatSize, pluralize } from "../output/units.ts";
 import { oneLine } from "../../lib/text.ts";
 
 /** Whether the path is a bucket, or a folder that has backups and is no data directory. */

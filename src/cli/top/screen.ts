@@ -1,6 +1,6 @@
 /** Renders the screen of `quorate top` from a cluster overview. */
-import type { Colour, Output, Row } from "../output.ts";
-import { pluralize, formatSize, formatDuration } from "../units.ts";
+import type { Colour, Output, Row } from "../output/output.ts";
+import { pluralize, formatSize, formatDuration } from "../output/units.ts";
 import { oneLine } from "../../lib/text.ts";
 
 type Maybe<T> = T | null;

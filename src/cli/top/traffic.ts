@@ -1,9 +1,9 @@
 /** Renders `quorate top --by`: the busiest prefixes or clients. */
 import type { Top, TopRow } from "../../client/index.ts";
-import { displayPrefix, prefixToJson } from "../named-prefix.ts";
-import type { ListItem, Output } from "../output.ts";
+import { displayPrefix, prefixToJson } from "../output/named-prefix.ts";
+import type { ListItem, Output } from "../output/output.ts";
 import { warn } from "../session.ts";
-import { formatSize } from "../units.ts";
+import { formatSize } from "../output/units.ts";
 
 /** The number of screen lines that are not rows. */
 const OTHER_LINES = 5;

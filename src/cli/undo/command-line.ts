@@ -1,7 +1,7 @@
 /** Formats a `quorate undo` command that the user can paste into a shell. */
 import type { Command } from "commander";
 import { quote } from "../../lib/text.ts";
-import { withoutSecrets } from "../secrets.ts";
+import { withoutSecrets } from "../arguments/secrets.ts";
 
 /** What an undo takes back: one change, or all changes after a revision. */
 export type UndoPoint = { readonly change: number } | { readonly to: number };

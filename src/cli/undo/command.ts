@@ -1,17 +1,21 @@
 /** `quorate undo`: takes back one change, or returns keys to a time, a revision or a backup. */
 import { type Command, Option } from "commander";
-import { type AllKeysFlag, allKeysOption, readPrefix } from "../all-keys.ts";
-import { integerParser, onlyOnce, readName } from "../argument-parsers.ts";
+import { type AllKeysFlag, allKeysOption, readPrefix } from "../arguments/all-keys.ts";
+import { integerParser, onlyOnce, readName } from "../arguments/argument-parsers.ts";
 import { CommandError, EXIT } from "../exit.ts";
-import { diffOption, identityOption, requireBackupForIdentity } from "../global-options.ts";
-import { isStandardInput, requireTerminal } from "../input.ts";
+import {
+  diffOption,
+  identityOption,
+  requireBackupForIdentity,
+} from "../arguments/global-options.ts";
+import { isStandardInput, requireTerminal } from "../arguments/input.ts";
 import {
   type CommonOptions,
   hasDefaultTimeout,
   withCommonOptions,
   withSession,
 } from "../session.ts";
-import { readRestorePoint } from "../times.ts";
+import { readRestorePoint } from "../arguments/times.ts";
 import { type Selection, undoCommand, type UndoPoint } from "./command-line.ts";
 import type { UndoFlags } from "./run.ts";
 

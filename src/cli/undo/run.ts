@@ -6,9 +6,9 @@ import { exceedsBatch } from "../../client/undo-transactions.ts";
 import { applySteps } from "../../client/undo-writes.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { historyAt } from "../history/revision-times.ts";
-import { Output } from "../output.ts";
-import { Progress } from "../progress.ts";
-import { saveSteps } from "../saved-steps.ts";
+import { Output } from "../output/output.ts";
+import { Progress } from "../output/progress.ts";
+import { saveSteps } from "../steps/saved-steps.ts";
 import type { Session } from "../session.ts";
 import {
   approve,
@@ -23,9 +23,9 @@ import {
   requireRoom,
   resultText,
   writesOf,
-} from "../step-preview.ts";
-import { senderOf, writingOf } from "../step-writing.ts";
-import { pluralize } from "../units.ts";
+} from "../steps/step-preview.ts";
+import { senderOf, writingOf } from "../steps/step-writing.ts";
+import { pluralize } from "../output/units.ts";
 import { adviceAfterStop, undoAdvice } from "./advice.ts";
 import type { Selection, UndoPoint } from "./command-line.ts";
 import { compare, type Compared, targetsOf } from "./compare.ts";

@@ -18,7 +18,7 @@ import { formatTime } from "../../lib/time.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { historyAt } from "../history/revision-times.ts";
 import type { Session } from "../session.ts";
-import { formatLocalTime, type PointInTime, withLocalTimes } from "../times.ts";
+import { formatLocalTime, type PointInTime, withLocalTimes } from "../arguments/times.ts";
 
 type Opener = Pick<Session, "caller" | "warn">;
 

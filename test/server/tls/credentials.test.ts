@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { CertsFolder } from "../../../src/server/tls/certs/folder.ts";
-import { readTlsFiles } from "../../../src/cli/tls-flags.ts";
+import { readTlsFiles } from "../../../src/cli/arguments/tls-flags.ts";
 import { readCredentials } from "../../../src/server/tls/credentials.ts";
 import { SAVED_AS } from "../../support/text-encodings.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { InputError } from "../../../../src/lib/input-error.ts";
-import { etcdArguments } from "../../../../src/cli/etcd-arguments.ts";
+import { etcdArguments } from "../../../../src/cli/arguments/etcd-arguments.ts";
 import { etcdFlags } from "../../../../src/server/config/etcd/flags.ts";
 import {
   ignoredVariableWarnings,

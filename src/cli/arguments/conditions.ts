@@ -1,6 +1,6 @@
 /** The options that make `put` and `del` conditional. */
 import { Option } from "commander";
-import type { WriteConditions } from "../client/index.ts";
+import type { WriteConditions } from "../../client/index.ts";
 import { integerParser, onlyOnce } from "./argument-parsers.ts";
 
 export function ifVersionOption(): Option {

@@ -1,6 +1,6 @@
 /** Formats a change of a key, for `watch` and `history`. */
-import type { GoneEvent, PutEvent, WatchEventKind } from "../client/index.ts";
-import { oneLine } from "../lib/text.ts";
+import type { GoneEvent, PutEvent, WatchEventKind } from "../../client/index.ts";
+import { oneLine } from "../../lib/text.ts";
 import { displayKey, previewValue, rawKey } from "./display.ts";
 import { addKey, addValue, entryToJson } from "./entry-output.ts";
 import type { Colour, Fields, Formatter, Output } from "./output.ts";

@@ -1,8 +1,8 @@
 /** Repeats the user's command for each meaning of an ambiguous argument. */
-import type { Ambiguity } from "../lib/operator-error.ts";
+import type { Ambiguity } from "../../lib/operator-error.ts";
 import { withoutSecrets } from "./secrets.ts";
 import { withLocalTimes } from "./times.ts";
-import { oneLine, quote } from "../lib/text.ts";
+import { oneLine, quote } from "../../lib/text.ts";
 
 const JOINED_OPTION = /^(--(?:from|file|to|user|endpoints|root-password|join-token))=(.*)$/s;
 

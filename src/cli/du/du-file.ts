@@ -1,13 +1,13 @@
 /** Measures the prefixes in a backup or an etcd snapshot. */
-import { readStore } from "../backup/reading/read-store.ts";
-import type { Usage } from "../client/index.ts";
-import { keyFromBytes } from "../core/kv/mvcc/key.ts";
-import { runToCompletion } from "../core/kv/mvcc/range.ts";
-import { NO_QUOTA } from "../core/kv/state.ts";
-import { byteStringToBytes } from "../lib/bytes.ts";
+import { readStore } from "../../backup/reading/read-store.ts";
+import type { Usage } from "../../client/index.ts";
+import { keyFromBytes } from "../../core/kv/mvcc/key.ts";
+import { runToCompletion } from "../../core/kv/mvcc/range.ts";
+import { NO_QUOTA } from "../../core/kv/state.ts";
+import { byteStringToBytes } from "../../lib/bytes.ts";
 import type { UsedSpace } from "./du-space.ts";
-import { valueToJson } from "./entry-output.ts";
-import { warn } from "./session.ts";
+import { valueToJson } from "../output/entry-output.ts";
+import { warn } from "../session.ts";
 
 /** Rejects with OperatorError if the file cannot be read, or is damaged. */
 export async function usageOfFile(

@@ -1,6 +1,6 @@
 /** The `--at` option of reads. */
 import { Option } from "commander";
-import { warn } from "./session.ts";
+import { warn } from "../session.ts";
 import { readTime } from "./times.ts";
 
 const FRACTION = /(?:[:@]\d+|t\d{6})[.,]\d*[1-9]/i;

@@ -1,7 +1,7 @@
 /** Formats the output of commands: by default, text at a terminal and JSON in a pipe. */
 import { Buffer } from "node:buffer";
 import { styleText } from "node:util";
-import { escapeCharacter, oneLine } from "../lib/text.ts";
+import { escapeCharacter, oneLine } from "../../lib/text.ts";
 import { displayValue, escapeBackslashes, escapeBytes, escapeForTerminal } from "./display.ts";
 
 /** A stream such as standard output. */

@@ -1,7 +1,7 @@
 /** The options that client commands share. They are accepted before the command, too. */
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { userOption } from "./credentials.ts";
-import { FORMATS } from "./output.ts";
+import { FORMATS } from "../output/output.ts";
 import { endpointsOption, timeoutOption } from "./argument-parsers.ts";
 import { tlsOptions } from "./tls-flags.ts";
 

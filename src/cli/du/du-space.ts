@@ -1,9 +1,9 @@
 /** The note of `quorate du` on what fills the quota, including data that belongs to no prefix. */
-import type { Caller } from "../client/caller.ts";
-import { describeParts, type UsedParts } from "../core/kv/used-parts.ts";
-import { QUOTA_WARNING_RATIO } from "../service/space/space-warning.ts";
-import { warn } from "./session.ts";
-import { formatSize } from "./units.ts";
+import type { Caller } from "../../client/caller.ts";
+import { describeParts, type UsedParts } from "../../core/kv/used-parts.ts";
+import { QUOTA_WARNING_RATIO } from "../../service/space/space-warning.ts";
+import { warn } from "../session.ts";
+import { formatSize } from "../output/units.ts";
 
 /** The field `space` of a node's status. */
 export interface UsedSpace {

@@ -1,11 +1,11 @@
 /** The TLS options of client commands. They have the same names as in etcdctl. */
 import { resolve } from "node:path";
 import { Option } from "commander";
-import type { QuorateError } from "../client/error.ts";
-import { secureContextOf, type TlsOptions } from "../client/tls-options.ts";
-import { isUntrustedCa } from "../client/tls-problem.ts";
-import { type PemKind, readPemFile } from "../lib/pem.nodejs.ts";
-import { CommandError, EXIT } from "./exit.ts";
+import type { QuorateError } from "../../client/error.ts";
+import { secureContextOf, type TlsOptions } from "../../client/tls-options.ts";
+import { isUntrustedCa } from "../../client/tls-problem.ts";
+import { type PemKind, readPemFile } from "../../lib/pem.nodejs.ts";
+import { CommandError, EXIT } from "../exit.ts";
 
 /** Paths of PEM files. */
 export interface TlsFlags {

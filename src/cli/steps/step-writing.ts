@@ -1,14 +1,14 @@
 /** How `undo`, `push`, `pull` and `copy` reach the cluster. */
 import { Buffer } from "node:buffer";
-import { isTransient, QuorateError, withMessage } from "../client/error.ts";
-import { isLongTxn, isReadOnlyTxn, isTooLongForNode, txnKindOf } from "../client/txn-limits.ts";
-import type { Send } from "../client/undo.ts";
-import { TOO_LARGE, type Writing } from "../client/undo-commit.ts";
-import { BATCH_CHANGES_MAX } from "../client/undo-transactions.ts";
-import { byteStringToText, textToByteString } from "../lib/buffer.nodejs.ts";
-import { pastChanges } from "./history/past-changes.ts";
-import type { Session } from "./session.ts";
-import { acceptWithoutValues } from "./without-values.ts";
+import { isTransient, QuorateError, withMessage } from "../../client/error.ts";
+import { isLongTxn, isReadOnlyTxn, isTooLongForNode, txnKindOf } from "../../client/txn-limits.ts";
+import type { Send } from "../../client/undo.ts";
+import { TOO_LARGE, type Writing } from "../../client/undo-commit.ts";
+import { BATCH_CHANGES_MAX } from "../../client/undo-transactions.ts";
+import { byteStringToText, textToByteString } from "../../lib/buffer.nodejs.ts";
+import { pastChanges } from "../history/past-changes.ts";
+import type { Session } from "../session.ts";
+import { acceptWithoutValues } from "../without-values.ts";
 
 type Connection = Pick<Session, "caller" | "mayExtendTimeout">;
 

@@ -1,7 +1,7 @@
 /** Formats keys with their values, for JSON and for lists. */
 import { isUtf8 } from "node:buffer";
-import type { Entry, NamedKey } from "../client/index.ts";
-import { bufferOf } from "../lib/buffer.nodejs.ts";
+import type { Entry, NamedKey } from "../../client/index.ts";
+import { bufferOf } from "../../lib/buffer.nodejs.ts";
 import { decodeUtf8, displayKey, previewValue, rawKey } from "./display.ts";
 import type { Data, Fields, ListFormatter } from "./output.ts";
 import { formatTimeLeft } from "./units.ts";

@@ -1,5 +1,5 @@
 /** Formats the prefixes that a node reports, which need not be UTF-8. */
-import type { NamedPrefix } from "../client/index.ts";
+import type { NamedPrefix } from "../../client/index.ts";
 import { displayValue } from "./display.ts";
 
 /** The text of a prefix, with escapes if it is not UTF-8. */

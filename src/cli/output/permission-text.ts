@@ -1,7 +1,7 @@
 /** Describes the permissions of a role, so that no two different ones read alike. */
 import { Buffer } from "node:buffer";
-import type { Permission, Role } from "../client/index.ts";
-import { escapeCharacter } from "../lib/text.ts";
+import type { Permission, Role } from "../../client/index.ts";
+import { escapeCharacter } from "../../lib/text.ts";
 import { escapeBytes } from "./display.ts";
 
 /** The keys of a permission are in base64 if one of them is not UTF-8. */

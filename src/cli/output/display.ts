@@ -1,8 +1,8 @@
 /** Turns keys and values, which need not be UTF-8, into text that is safe to print. */
 import { Buffer, isUtf8 } from "node:buffer";
-import type { NamedKey } from "../client/index.ts";
-import { bufferOf } from "../lib/buffer.nodejs.ts";
-import { oneLine } from "../lib/text.ts";
+import type { NamedKey } from "../../client/index.ts";
+import { bufferOf } from "../../lib/buffer.nodejs.ts";
+import { oneLine } from "../../lib/text.ts";
 
 /** Longer values are truncated in tables. */
 const VALUE_CHARS_MAX = 60;

@@ -2,9 +2,9 @@
 import { fstatSync, lstatSync, statSync } from "node:fs";
 import { type FileHandle, open, rename, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
-import { syncDirectory } from "../lib/files.nodejs.ts";
-import { describeFsError } from "../core/storage/files.nodejs.ts";
-import { CommandError, EXIT } from "./exit.ts";
+import { syncDirectory } from "../../lib/files.nodejs.ts";
+import { describeFsError } from "../../core/storage/files.nodejs.ts";
+import { CommandError, EXIT } from "../exit.ts";
 
 export type WriteChunk = (chunk: Uint8Array) => Promise<void>;
 

@@ -1,9 +1,9 @@
 /** Times as the commands read and print them. The parsers throw InvalidArgumentError. */
 import { spawnSync } from "node:child_process";
 import { InvalidArgumentError } from "commander";
-import { parseDuration, UNIT_MS } from "../lib/parse.ts";
-import { formatTime, parseTime } from "../lib/time.nodejs.ts";
-import { parseAbsoluteTime, splitTime, type TimeParts } from "../lib/time-parts.nodejs.ts";
+import { parseDuration, UNIT_MS } from "../../lib/parse.ts";
+import { formatTime, parseTime } from "../../lib/time.nodejs.ts";
+import { parseAbsoluteTime, splitTime, type TimeParts } from "../../lib/time-parts.nodejs.ts";
 import { integerParser } from "./argument-parsers.ts";
 
 /** A state in the past. */

@@ -1,11 +1,11 @@
 /** Parsers for arguments and options. They throw InvalidArgumentError, which commander prints. */
 import { Argument, InvalidArgumentError, Option } from "commander";
-import { TTL_MIN_MS } from "../client/arguments.ts";
-import { parseEndpoint, withScheme } from "../client/endpoint.ts";
-import type { WatchEventKind } from "../client/index.ts";
-import { validateLeaseId } from "../client/values.ts";
-import { normalizeOrigin } from "../lib/url.nodejs.ts";
-import { parseChoice, parseDuration, parseList, UNIT_MS } from "../lib/parse.ts";
+import { TTL_MIN_MS } from "../../client/arguments.ts";
+import { parseEndpoint, withScheme } from "../../client/endpoint.ts";
+import type { WatchEventKind } from "../../client/index.ts";
+import { validateLeaseId } from "../../client/values.ts";
+import { normalizeOrigin } from "../../lib/url.nodejs.ts";
+import { parseChoice, parseDuration, parseList, UNIT_MS } from "../../lib/parse.ts";
 
 /** Parses a TTL of at most a hundred years. */
 export const readTtl = durationParser({ minMs: TTL_MIN_MS, maxMs: 100 * 366 * 86_400_000 });

@@ -1,9 +1,9 @@
 /** Normalizes the client's `QUORATE_*` environment variables, and checks for unknown ones. */
 import type { Command } from "commander";
-import { trimEnvValue } from "../lib/text.nodejs.ts";
-import { isOneSlipFrom, nearestName } from "../lib/parse.ts";
+import { trimEnvValue } from "../../lib/text.nodejs.ts";
+import { isOneSlipFrom, nearestName } from "../../lib/parse.ts";
 import { TOKEN, USER } from "./credentials.ts";
-import { CommandError, EXIT } from "./exit.ts";
+import { CommandError, EXIT } from "../exit.ts";
 
 type Environment = Record<string, string | undefined>;
 

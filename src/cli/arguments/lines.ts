@@ -1,5 +1,5 @@
 /** Splits a stream of text into lines, in time that is proportional to its length. */
-import { checkSize } from "../lib/read-input.nodejs.ts";
+import { checkSize } from "../../lib/read-input.nodejs.ts";
 
 /** A CR at the end of a chunk does not match, because an LF may follow it. */
 const LINE_END = /\r?\n|\r(?=[^\n])/;

@@ -1,22 +1,22 @@
 /** A client for the etcd v3 JSON gateway, which etcd and Quorate both serve. Bytes are base64. */
 import { Buffer } from "node:buffer";
 import { json, text as readText } from "node:stream/consumers";
-import { textToByteString } from "../lib/buffer.nodejs.ts";
-import type { CallerOptions, CallOptions } from "../client/caller.ts";
-import { type Endpoint, parseEndpoint } from "../client/endpoint.ts";
-import { QuorateError } from "../client/error.ts";
-import type { UncheckedResponse } from "../client/http-client.ts";
-import type { TlsOptions } from "../client/index.ts";
-import { LinkedController } from "../client/linked-controller.ts";
-import { pause } from "../client/retries.ts";
-import { endOfPrefix } from "../lib/bytes.ts";
-import { MIB } from "../lib/read-input.nodejs.ts";
-import { decodeStream } from "../lib/text.nodejs.ts";
-import { printable } from "../lib/text.ts";
-import { CommandError, EXIT } from "./exit.ts";
+import { textToByteString } from "../../lib/buffer.nodejs.ts";
+import type { CallerOptions, CallOptions } from "../../client/caller.ts";
+import { type Endpoint, parseEndpoint } from "../../client/endpoint.ts";
+import { QuorateError } from "../../client/error.ts";
+import type { UncheckedResponse } from "../../client/http-client.ts";
+import type { TlsOptions } from "../../client/index.ts";
+import { LinkedController } from "../../client/linked-controller.ts";
+import { pause } from "../../client/retries.ts";
+import { endOfPrefix } from "../../lib/bytes.ts";
+import { MIB } from "../../lib/read-input.nodejs.ts";
+import { decodeStream } from "../../lib/text.nodejs.ts";
+import { printable } from "../../lib/text.ts";
+import { CommandError, EXIT } from "../exit.ts";
 import { GatewayHttp } from "./gateway-http.ts";
-import { readLines } from "./lines.ts";
-import { tlsAdvice } from "./tls-flags.ts";
+import { readLines } from "../arguments/lines.ts";
+import { tlsAdvice } from "../arguments/tls-flags.ts";
 
 /** A key-value pair in the gateway's JSON. Integers are strings, and zero values are omitted. */
 export interface GatewayKey {

@@ -1,15 +1,15 @@
 /** Shows the steps of `undo`, `push` and `copy`, and asks whether to write them. */
 import { Buffer } from "node:buffer";
-import type { LockReason, Send, Step, Steps, Target } from "../client/undo.ts";
-import { quotaProblem } from "../client/undo-quotas.ts";
-import type { StepResult } from "../client/undo-writes.ts";
-import { oneLine } from "../lib/text.ts";
-import { CommandError, EXIT } from "./exit.ts";
-import { isConfirmed } from "./input.ts";
-import { displayValue } from "./display.ts";
-import { valueToJson } from "./entry-output.ts";
-import { Output, type Result } from "./output.ts";
-import { pluralize } from "./units.ts";
+import type { LockReason, Send, Step, Steps, Target } from "../../client/undo.ts";
+import { quotaProblem } from "../../client/undo-quotas.ts";
+import type { StepResult } from "../../client/undo-writes.ts";
+import { oneLine } from "../../lib/text.ts";
+import { CommandError, EXIT } from "../exit.ts";
+import { isConfirmed } from "../arguments/input.ts";
+import { displayValue } from "../output/display.ts";
+import { valueToJson } from "../output/entry-output.ts";
+import { Output, type Result } from "../output/output.ts";
+import { pluralize } from "../output/units.ts";
 
 /** The number of keys for each action. `locks` is a part of `skip`. */
 export type Counts = Record<Step["action"] | "locks", number>;
@@ -46,7 +46,7 @@ export async function preview(
   output: Output,
   limit = Number.POSITIVE_INFINITY,
 ): Promise<Counts> {
-  const diffs = diffLabel === null ? null : await import("./unified-diff.ts");
+  const diffs = diffLabel === null ? null : await import("../output/unified-diff.ts");
   const counts = noCounts();
   let total = 0;
   for await (const step of readSteps()) {

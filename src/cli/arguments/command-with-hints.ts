@@ -1,9 +1,9 @@
 /** A commander command that detects more usage errors, and adds a hint to them. */
 import { Command, type ErrorOptions, type Option, type ParseOptionsResult } from "commander";
-import { isTypoOf } from "../lib/parse.ts";
+import { isTypoOf } from "../../lib/parse.ts";
 import { commandHint, optionHint } from "./hints.ts";
 import { hasSecretOption } from "./secrets.ts";
-import { warn } from "./session.ts";
+import { warn } from "../session.ts";
 
 /** The quoted option of an error, as in `'--token=VALUE'` or MySQL's `'-pVALUE'`. */
 const OPTION_WITH_VALUE = /('--[^=]*=|'-p(?=[^']{4})).*'/s;

@@ -6,11 +6,11 @@ import { type Readable, Writable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ReadStream } from "node:tty";
 import { promisify } from "node:util";
-import { InputError } from "../lib/input-error.ts";
-import { readAll } from "../lib/read-input.nodejs.ts";
-import { unlessRefused } from "../lib/system.nodejs.ts";
-import { decodeLeniently, decodeText } from "../lib/text.nodejs.ts";
-import { CommandError, EXIT } from "./exit.ts";
+import { InputError } from "../../lib/input-error.ts";
+import { readAll } from "../../lib/read-input.nodejs.ts";
+import { unlessRefused } from "../../lib/system.nodejs.ts";
+import { decodeLeniently, decodeText } from "../../lib/text.nodejs.ts";
+import { CommandError, EXIT } from "../exit.ts";
 
 const STDIN = 0;
 const STDERR = 2;

@@ -1,10 +1,10 @@
 /** Formats the change of a value as a unified diff, for `history --diff` and `undo --diff`. */
 import { Buffer } from "node:buffer";
-import type { Step } from "../client/undo.ts";
-import { mapPair, type Pair } from "../http/values/compared-texts.ts";
-import { diffTexts, type Hunk, isText } from "../http/values/value-diff.ts";
-import { escapeBeside, escapeInvisible } from "../lib/invisible.ts";
-import { oneLine } from "../lib/text.ts";
+import type { Step } from "../../client/undo.ts";
+import { mapPair, type Pair } from "../../http/values/compared-texts.ts";
+import { diffTexts, type Hunk, isText } from "../../http/values/value-diff.ts";
+import { escapeBeside, escapeInvisible } from "../../lib/invisible.ts";
+import { oneLine } from "../../lib/text.ts";
 import { type Change, lacksPrevious } from "./change-output.ts";
 import { decodeUtf8, displayKey, displayValue } from "./display.ts";
 import type { Colour, Output, Result } from "./output.ts";
