@@ -1,7 +1,7 @@
 /** `quorate member replace`: replaces a member as soon as the new one has caught up. */
 import type { ClusterStatus, Member, MemberChanges } from "../client/index.ts";
 import { QuorateError } from "../client/error.ts";
-import { pause } from "../client/retries.ts";
+import { pause } from "../client/transport/retries.ts";
 import { CommandError, EXIT, interruptible } from "./exit.ts";
 import type { Session } from "./session.ts";
 import { pluralize } from "./output/units.ts";

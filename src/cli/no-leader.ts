@@ -1,5 +1,5 @@
 /** Asks a node why it has no leader, for the commands whose own request does not tell. */
-import type { Caller } from "../client/caller.ts";
+import type { Caller } from "../client/transport/caller.ts";
 import { QuorateError } from "../client/error.ts";
 
 const CALL = { kind: "once", method: "GET", path: "/v1/cluster/leader" } as const;

@@ -1,6 +1,6 @@
 /** Tells the user if a node's release is too old for a command. */
 import about from "../../package.json" with { type: "json" };
-import type { Caller } from "../client/caller.ts";
+import type { Caller } from "../client/transport/caller.ts";
 import type { NodeStatus } from "../client/status.ts";
 import { isOlderVersion } from "../lib/version.ts";
 import { type CommandError, EXIT } from "./exit.ts";

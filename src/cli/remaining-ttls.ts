@@ -3,7 +3,7 @@
  * may not see all leases, and the lease of a TTL ends as soon as its key is rewritten.
  */
 import { Buffer } from "node:buffer";
-import type { Caller } from "../client/caller.ts";
+import type { Caller } from "../client/transport/caller.ts";
 import { buildQueryString, type EntryJson } from "../client/values.ts";
 import type { GatewayKey } from "./gateway/etcd-gateway.ts";
 import { CommandError, EXIT } from "./exit.ts";

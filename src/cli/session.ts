@@ -1,9 +1,9 @@
 /** Runs a command with a client, and turns its errors into a line of text and an exit code. */
 import type { Command, Option } from "commander";
-import type { Caller, CallerOptions } from "../client/caller.ts";
+import type { Caller, CallerOptions } from "../client/transport/caller.ts";
 import { QuorateError } from "../client/error.ts";
 import type { QuorateClient } from "../client/index.ts";
-import { completeEndpoint, hasSecret } from "../client/endpoint.ts";
+import { completeEndpoint, hasSecret } from "../client/transport/endpoint.ts";
 import { CommandError, EXIT, EXIT_CODES } from "./exit.ts";
 import { checkArguments, Passwords } from "./arguments/input.ts";
 import { adviseUpgrade } from "./older-node.ts";
@@ -133,7 +133,7 @@ export async function withSession(
 ): Promise<void> {
   // Imported here, as the server and --help start faster without them.
   const { QuorateClient } = await import("../client/index.ts");
-  const { Caller } = await import("../client/caller.ts");
+  const { Caller } = await import("../client/transport/caller.ts");
   process.stdout.on("error", (error) => exitOnOutputError(error, commandKind));
   checkArguments();
   const passwords = new Passwords(flags);

@@ -1,14 +1,14 @@
 /** `QuorateClient`, the entry point of the client library. */
 import { validateInteger, validateObject, validateOptions, wrongType } from "./arguments.ts";
-import type { NoOptions } from "./call.ts";
-import { Caller, type CallOptions } from "./caller.ts";
-import { type Credentials, validateIdentity } from "./endpoint.ts";
+import type { NoOptions } from "./transport/call.ts";
+import { Caller, type CallOptions } from "./transport/caller.ts";
+import { type Credentials, validateIdentity } from "./transport/endpoint.ts";
 import { Cluster } from "./cluster.ts";
-import { Election } from "./election.ts";
+import { Election } from "./locks/election.ts";
 import { badResponseError } from "./error.ts";
-import { type Entries, type Followed, followKey, followPrefix } from "./follow.ts";
+import { type Entries, type Followed, followKey, followPrefix } from "./watch/follow.ts";
 import { OPTIONS } from "./known-fields.ts";
-import { Leases } from "./leases.ts";
+import { Leases } from "./locks/leases.ts";
 import {
   type CountOptions,
   countKeys,
@@ -19,8 +19,8 @@ import {
   listPage,
   type Page,
 } from "./lists.ts";
-import { acquireLock } from "./lock-acquisition.ts";
-import { listLocks, type Lock, type LockOptions, type LockState, withLock } from "./locks.ts";
+import { acquireLock } from "./locks/lock-acquisition.ts";
+import { listLocks, type Lock, type LockOptions, type LockState, withLock } from "./locks/locks.ts";
 import {
   deleteAll,
   deleteKey,
@@ -45,7 +45,7 @@ import {
   statusOf,
   statusOfAll,
 } from "./status.ts";
-import type { TlsOptions } from "./tls-options.ts";
+import type { TlsOptions } from "./transport/tls-options.ts";
 import { runTxn, type Txn, type TxnResult } from "./txn.ts";
 import {
   type Change,
@@ -60,8 +60,8 @@ import { UpdateTurns } from "./update-turns.ts";
 import { Quotas, type Top, topOf, type Usage, usageOf, type UsageOptions } from "./usage.ts";
 import { Users } from "./users.ts";
 import type { Entry, Value } from "./values.ts";
-import { watch, type WatchOptions } from "./watch.ts";
-import type { WatchEvent } from "./watch-stream.ts";
+import { watch, type WatchOptions } from "./watch/watch.ts";
+import type { WatchEvent } from "./watch/watch-stream.ts";
 
 export interface ClientOptions extends TlsOptions, Credentials {
   /**

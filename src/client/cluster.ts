@@ -7,10 +7,10 @@ import {
   validateObject,
   validateOptions,
 } from "./arguments.ts";
-import { inLane } from "./call.ts";
-import type { Caller, CallOptions } from "./caller.ts";
+import { inLane } from "./transport/call.ts";
+import type { Caller, CallOptions } from "./transport/caller.ts";
 import { QuorateError } from "./error.ts";
-import type { HttpRequest } from "./http-client.ts";
+import type { HttpRequest } from "./transport/http-client.ts";
 import { ADMIN_FIELDS, OPTIONS } from "./known-fields.ts";
 import { toCamelCaseKeys } from "./status.ts";
 

@@ -1,6 +1,6 @@
 /** The expiry of an entry or an event that a program passes as the `put` of a transaction. */
 import { TTL_MIN_MS } from "./arguments.ts";
-import type { Caller, CallOptions } from "./caller.ts";
+import type { Caller, CallOptions } from "./transport/caller.ts";
 import type { LifeOptions } from "./single-keys.ts";
 import { isTtlLease } from "./values.ts";
 

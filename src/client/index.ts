@@ -1,6 +1,6 @@
 /** The public exports of the client library. */
 import "./nodejs-version.ts"; // Must be first: the other imports fail on an older Node.js.
-export type { CallOptions } from "./caller.ts";
+export type { CallOptions } from "./transport/caller.ts";
 export { type Backup, type ClientOptions, type CompactResult, QuorateClient } from "./client.ts";
 export type {
   Cluster,
@@ -10,14 +10,14 @@ export type {
   MemberChanges,
   NewMember,
 } from "./cluster.ts";
-export type { CampaignOptions, Election, Leadership } from "./election.ts";
+export type { CampaignOptions, Election, Leadership } from "./locks/election.ts";
 export { type Outcome, QuorateError } from "./error.ts";
 export type { ErrorCode } from "./error-code.ts";
-export type { Entries, Followed } from "./follow.ts";
-export type { Leader } from "./leader-view.ts";
-export type { Lease, LeaseKeys, Leases, LeaseState } from "./leases.ts";
+export type { Entries, Followed } from "./watch/follow.ts";
+export type { Leader } from "./locks/leader-view.ts";
+export type { Lease, LeaseKeys, Leases, LeaseState } from "./locks/leases.ts";
 export type { CountOptions, ListAllOptions, ListOptions, Page, RangeOptions } from "./lists.ts";
-export type { Guard, Lock, LockOptions, LockState } from "./locks.ts";
+export type { Guard, Lock, LockOptions, LockState } from "./locks/locks.ts";
 export type {
   DeleteOptions,
   DeleteResult,
@@ -30,7 +30,7 @@ export type {
   WriteConditions,
 } from "./single-keys.ts";
 export type { EndpointStatus, NodeStatus } from "./status.ts";
-export type { TlsOptions } from "./tls-options.ts";
+export type { TlsOptions } from "./transport/tls-options.ts";
 export type {
   Compare,
   GetOperation,
@@ -65,11 +65,11 @@ export type {
   Users,
 } from "./users.ts";
 export type { Entry, Metadata, NamedKey, Value } from "./values.ts";
-export type { WatchEventKind, WatchOptions } from "./watch.ts";
+export type { WatchEventKind, WatchOptions } from "./watch/watch.ts";
 export type {
   BookmarkEvent,
   GoneEvent,
   PutEvent,
   ResetEvent,
   WatchEvent,
-} from "./watch-stream.ts";
+} from "./watch/watch-stream.ts";

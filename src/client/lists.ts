@@ -9,7 +9,7 @@ import {
   validateOptions,
   validateString,
 } from "./arguments.ts";
-import type { Caller, CallOptions } from "./caller.ts";
+import type { Caller, CallOptions } from "./transport/caller.ts";
 import { OPTIONS } from "./known-fields.ts";
 import { readCall, readQuery, type ReadOptions } from "./single-keys.ts";
 import {

@@ -9,8 +9,8 @@ import {
   validateOptions,
   validateString,
 } from "./arguments.ts";
-import { inLane, type InternalCallOptions } from "./call.ts";
-import type { Caller, CallOptions } from "./caller.ts";
+import { inLane, type InternalCallOptions } from "./transport/call.ts";
+import type { Caller, CallOptions } from "./transport/caller.ts";
 import { QuorateError, withMessage } from "./error.ts";
 import { OPTIONS } from "./known-fields.ts";
 import {

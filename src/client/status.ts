@@ -1,5 +1,5 @@
 /** The status of nodes. */
-import type { Caller, CallOptions } from "./caller.ts";
+import type { Caller, CallOptions } from "./transport/caller.ts";
 import { QuorateError } from "./error.ts";
 
 /** The local status of one node. */

@@ -11,7 +11,7 @@ import {
   validateObject,
   validateString,
 } from "./arguments.ts";
-import type { Caller, CallOptions } from "./caller.ts";
+import type { Caller, CallOptions } from "./transport/caller.ts";
 import { type ExpiryJson, expiryOfEntry, isEntry, readRemainingTtl } from "./entry-expiry.ts";
 import { TXN_FIELDS } from "./known-fields.ts";
 import { expiryFieldsOf, incrementFieldsOf, type LifeOptions } from "./single-keys.ts";

@@ -1,6 +1,6 @@
 /** Lets a client's updates of one key take turns. In parallel, they would conflict. */
-import { closedError } from "./call-failures.ts";
-import { ConnectionQueue } from "./connection-queue.ts";
+import { closedError } from "./transport/call-failures.ts";
+import { ConnectionQueue } from "./transport/connection-queue.ts";
 import { QuorateError } from "./error.ts";
 import { LinkedController } from "./linked-controller.ts";
 

@@ -7,12 +7,12 @@ import {
   validateTimeout,
   wrongType,
 } from "./arguments.ts";
-import { latestStartOf } from "./attempts.ts";
-import type { Caller, CallOptions } from "./caller.ts";
+import { latestStartOf } from "./transport/attempts.ts";
+import type { Caller, CallOptions } from "./transport/caller.ts";
 import { now } from "./clock.ts";
 import { QuorateError } from "./error.ts";
 import { OPTIONS } from "./known-fields.ts";
-import { backoffMs, pauseWhileOpen } from "./retries.ts";
+import { backoffMs, pauseWhileOpen } from "./transport/retries.ts";
 import {
   expiryFieldsOf,
   getKey,

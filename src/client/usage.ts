@@ -7,7 +7,7 @@ import {
   validateOptions,
   validateString,
 } from "./arguments.ts";
-import type { Caller, CallOptions } from "./caller.ts";
+import type { Caller, CallOptions } from "./transport/caller.ts";
 import { OPTIONS } from "./known-fields.ts";
 import { toCamelCaseKeys } from "./status.ts";
 import { buildQueryString, validateEncoding } from "./values.ts";

@@ -11,9 +11,9 @@ import {
   validateOptions,
   validateString,
 } from "./arguments.ts";
-import type { Call, Caller, CallOptions } from "./caller.ts";
+import type { Call, Caller, CallOptions } from "./transport/caller.ts";
 import { QuorateError } from "./error.ts";
-import type { HttpRequest } from "./http-client.ts";
+import type { HttpRequest } from "./transport/http-client.ts";
 import { ADMIN_FIELDS, OPTIONS } from "./known-fields.ts";
 import { toCamelCaseKeys } from "./status.ts";
 

@@ -1,6 +1,6 @@
 /** A password or a token crosses the network in plain text only if the endpoint says `http://`. */
 import { afterAll, expect, test } from "vitest";
-import { parseEndpoints } from "../../src/client/endpoint.ts";
+import { parseEndpoints } from "../../src/client/transport/endpoint.ts";
 import { CliFixture } from "./fixture.ts";
 
 const cli = await CliFixture.start();

@@ -4,7 +4,7 @@ import { createServer, type ServerResponse } from "node:http";
 import { json } from "node:stream/consumers";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { copyViaGateway } from "../../src/cli/etcd-import/gateway-copy.ts";
-import { parseEndpoint } from "../../src/client/endpoint.ts";
+import { parseEndpoint } from "../../src/client/transport/endpoint.ts";
 
 /** Starts a fake gateway that serves these sorted keys, and ignores writes. */
 async function gateway(keys: readonly string[], watch = (_response: ServerResponse) => {}) {

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { readJsonLines } from "../../src/cli/dumps/json-lines.ts";
 import { importKeys } from "../../src/cli/dumps/import-keys.ts";
 import { Output } from "../../src/cli/output/output.ts";
-import { Caller } from "../../src/client/caller.ts";
+import { Caller } from "../../src/client/transport/caller.ts";
 import { clusterAndClient, urlsOf } from "../client/fixtures.ts";
 
 test("a repeated key gets its last valid value, and each entry is counted", async () => {

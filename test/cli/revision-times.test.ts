@@ -1,7 +1,7 @@
 /** The times that `quorate history` asks for, and how it formats them. */
 import { expect, test } from "vitest";
 import { timeReader, TIMES_MAX } from "../../src/cli/history/revision-times.ts";
-import type { Caller } from "../../src/client/caller.ts";
+import type { Caller } from "../../src/client/transport/caller.ts";
 import { formatTime, oncePerSecond } from "../../src/lib/time.nodejs.ts";
 
 /** Each revision is written in its own second. The time of revision 1 is unknown. */

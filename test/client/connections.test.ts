@@ -1,7 +1,7 @@
 /** Parallel calls share a bounded number of connections. The nodes are scripted servers. */
 import type { ServerResponse } from "node:http";
 import { describe, expect, onTestFinished, test } from "vitest";
-import { Caller } from "../../src/client/caller.ts";
+import { Caller } from "../../src/client/transport/caller.ts";
 import { until } from "../support/until.ts";
 import { clientOf, deadUrls } from "./fixtures.ts";
 import { respond, serve } from "./scripted-node.ts";

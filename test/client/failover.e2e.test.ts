@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import { type AddressInfo, createServer as createTcpServer } from "node:net";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
-import { WRITE_RETRY_MAX_MS } from "../../src/client/attempts.ts";
+import { WRITE_RETRY_MAX_MS } from "../../src/client/transport/attempts.ts";
 import { QuorateError } from "../../src/client/index.ts";
 import { RESPONSE_MIN_MS } from "../../src/core/kv/idempotency.ts";
 import { until } from "../support/until.ts";

@@ -4,9 +4,9 @@ import os from "node:os";
 import { addAbortSignal, PassThrough } from "node:stream";
 import timers from "node:timers/promises";
 import { afterAll, describe, expect, onTestFinished, test, vi } from "vitest";
-import { Election } from "../../src/client/election.ts";
+import { Election } from "../../src/client/locks/election.ts";
 import { QuorateError } from "../../src/client/error.ts";
-import { followKey, followPrefix } from "../../src/client/follow.ts";
+import { followKey, followPrefix } from "../../src/client/watch/follow.ts";
 
 let uptimeAheadMs = os.uptime() * 1_000;
 vi.useFakeTimers();

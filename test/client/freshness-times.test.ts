@@ -1,6 +1,6 @@
 /** How the times behind `isStale` relate to each other, and to the server's. */
 import { expect, test } from "vitest";
-import * as client from "../../src/client/freshness-times.ts";
+import * as client from "../../src/client/watch/freshness-times.ts";
 import { watchLimits } from "../../src/core/watch/limits.ts";
 import * as server from "../../src/http/routes/confirmations.ts";
 

@@ -2,7 +2,7 @@
 import type { ServerResponse } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
-import { Caller } from "../../src/client/caller.ts";
+import { Caller } from "../../src/client/transport/caller.ts";
 import type { RefusedResult } from "../../src/core/kv/commands/result.ts";
 import { refusalError } from "../../src/service/refusals.ts";
 import { until } from "../support/until.ts";

@@ -1,6 +1,6 @@
 /** The option `headers` takes what the class `Headers` takes. */
 import { expect, test } from "vitest";
-import { checkedHeaders } from "../../src/client/headers.ts";
+import { checkedHeaders } from "../../src/client/transport/headers.ts";
 
 test.each(
   Object.entries({

@@ -2,11 +2,11 @@
 import { Readable } from "node:stream";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { durationToSeconds, validateInteger } from "../../src/client/arguments.ts";
-import { connectTimeoutMs } from "../../src/client/http-client.ts";
+import { connectTimeoutMs } from "../../src/client/transport/http-client.ts";
 import { parseError, isTransient, QuorateError } from "../../src/client/error.ts";
-import { backoffMs, RetryBudget } from "../../src/client/retries.ts";
+import { backoffMs, RetryBudget } from "../../src/client/transport/retries.ts";
 import { entryFromJson, keyPath, buildQueryString, valueToJson } from "../../src/client/values.ts";
-import { type Batch, decodeBatches, putEventOf } from "../../src/client/watch-stream.ts";
+import { type Batch, decodeBatches, putEventOf } from "../../src/client/watch/watch-stream.ts";
 import { FIXED_RULES } from "../../src/core/kv/rules.ts";
 
 describe("the retry budget", () => {

@@ -2,8 +2,8 @@
 import type { ServerResponse } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
-import { Caller } from "../../src/client/caller.ts";
-import { renewLock } from "../../src/client/locks.ts";
+import { Caller } from "../../src/client/transport/caller.ts";
+import { renewLock } from "../../src/client/locks/locks.ts";
 import { until } from "../support/until.ts";
 import { clientOf, deadUrls } from "./fixtures.ts";
 import { respond, serve } from "./scripted-node.ts";

@@ -1,6 +1,6 @@
 /** Which puts count as renewals of locks. */
 import { expect, test } from "vitest";
-import { isRenewal } from "../../src/client/lock-renewals.ts";
+import { isRenewal } from "../../src/client/locks/lock-renewals.ts";
 
 const LOCK = "locks/job/ann";
 const leased = { value: "ann", lease: 7 };

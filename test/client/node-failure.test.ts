@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
 import { expect, onTestFinished, test } from "vitest";
-import { Caller } from "../../src/client/caller.ts";
+import { Caller } from "../../src/client/transport/caller.ts";
 import { QuorateError } from "../../src/client/error.ts";
 import { freePorts } from "../support/ports.ts";
 import { until } from "../support/until.ts";

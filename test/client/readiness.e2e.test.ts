@@ -1,8 +1,8 @@
 /** The client's probes, against real nodes. */
 import { expect, onTestFinished, test } from "vitest";
-import { parseEndpoint } from "../../src/client/endpoint.ts";
-import { HttpClient } from "../../src/client/http-client.ts";
-import { ReadinessProbes } from "../../src/client/readiness.ts";
+import { parseEndpoint } from "../../src/client/transport/endpoint.ts";
+import { HttpClient } from "../../src/client/transport/http-client.ts";
+import { ReadinessProbes } from "../../src/client/transport/readiness.ts";
 import { stableCluster } from "../support/stable-leader.ts";
 
 test("both probes pass at a healthy node, and that for a quorum fails without one", async () => {

@@ -2,13 +2,13 @@
 import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import { afterAll, describe, expect, onTestFinished, test, vi } from "vitest";
-import { Caller } from "../../src/client/caller.ts";
+import { Caller } from "../../src/client/transport/caller.ts";
 import { now } from "../../src/client/clock.ts";
-import { Election } from "../../src/client/election.ts";
+import { Election } from "../../src/client/locks/election.ts";
 import { QuorateError } from "../../src/client/error.ts";
-import { HttpClient } from "../../src/client/http-client.ts";
-import { Leases } from "../../src/client/leases.ts";
-import { acquireLock } from "../../src/client/lock-acquisition.ts";
+import { HttpClient } from "../../src/client/transport/http-client.ts";
+import { Leases } from "../../src/client/locks/leases.ts";
+import { acquireLock } from "../../src/client/locks/lock-acquisition.ts";
 
 const TTL_MS = 60_000;
 const HOUR_MS = 3_600_000;

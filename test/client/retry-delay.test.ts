@@ -1,6 +1,6 @@
 /** The delay before the next attempt of a call. */
 import { expect, test } from "vitest";
-import { retryDelayMs } from "../../src/client/attempts.ts";
+import { retryDelayMs } from "../../src/client/transport/attempts.ts";
 
 const delayAfter = (codes: readonly string[]) =>
   retryDelayMs({ failures: codes.map((code) => ({ code })), call: { kind: "write" } });

@@ -3,8 +3,8 @@
  * expected result comes from the list of changes, and not from the node's history.
  */
 import { expect, onTestFinished, test } from "vitest";
-import { keysAt, stepsOfChange } from "../../src/client/undo.ts";
-import { applySteps } from "../../src/client/undo-writes.ts";
+import { keysAt, stepsOfChange } from "../../src/client/undo/undo.ts";
+import { applySteps } from "../../src/client/undo/undo-writes.ts";
 import { Prng } from "../../src/lib/random.ts";
 import { Site } from "../http/site.ts";
 import { sized } from "../support/sized.ts";

@@ -4,9 +4,9 @@
  * nothing. Its revert must restore the later state, and no lock may change hands.
  */
 import { expect, onTestFinished, test } from "vitest";
-import { keysAt, stepsBetween } from "../../src/client/undo.ts";
-import { quotaProblem } from "../../src/client/undo-quotas.ts";
-import { applySteps } from "../../src/client/undo-writes.ts";
+import { keysAt, stepsBetween } from "../../src/client/undo/undo.ts";
+import { quotaProblem } from "../../src/client/undo/undo-quotas.ts";
+import { applySteps } from "../../src/client/undo/undo-writes.ts";
 import { encodeCommand } from "../../src/core/kv/commands/command.ts";
 import { Prng } from "../../src/lib/random.ts";
 import { Site } from "../http/site.ts";

@@ -1,6 +1,6 @@
 /** The quota check before an undo. */
 import { expect, test } from "vitest";
-import { quotaProblem } from "../../src/client/undo-quotas.ts";
+import { quotaProblem } from "../../src/client/undo/undo-quotas.ts";
 
 test("the cluster's quota is checked if the quotas of only some targets can be read", async () => {
   const cluster = { free_bytes: 10, counts_history: false, key_bytes: 0, lease_bytes: 0 };

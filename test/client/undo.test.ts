@@ -1,8 +1,8 @@
 /** The steps of an undo, against a real node, while other clients interfere. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { keysAt, stepsBetween } from "../../src/client/undo.ts";
-import { exceedsBatch, transactionOf } from "../../src/client/undo-transactions.ts";
-import { applySteps } from "../../src/client/undo-writes.ts";
+import { keysAt, stepsBetween } from "../../src/client/undo/undo.ts";
+import { exceedsBatch, transactionOf } from "../../src/client/undo/undo-transactions.ts";
+import { applySteps } from "../../src/client/undo/undo-writes.ts";
 import { LONG_TXN_LENGTH_MAX } from "../../src/core/kv/commands/operation.ts";
 import { JSON_BODY_BYTES_MAX } from "../../src/http/limits.ts";
 import { Prng } from "../../src/lib/random.ts";

@@ -8,7 +8,7 @@ import { duplexPair } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createServer as createTlsServer } from "node:tls";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
-import { connectTimeoutMs } from "../../src/client/http-client.ts";
+import { connectTimeoutMs } from "../../src/client/transport/http-client.ts";
 import { Certificates, type Identity } from "../support/certificates.ts";
 import { freePorts } from "../support/ports.ts";
 import { clientOf, failureOf } from "./fixtures.ts";

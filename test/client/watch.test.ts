@@ -1,9 +1,9 @@
 /** Failures around the start of a watch, against a scripted cluster. */
 import { expect, onTestFinished, test, vi } from "vitest";
-import type { Caller } from "../../src/client/caller.ts";
+import type { Caller } from "../../src/client/transport/caller.ts";
 import { QuorateError } from "../../src/client/error.ts";
-import { followPrefix } from "../../src/client/follow.ts";
-import { watch } from "../../src/client/watch.ts";
+import { followPrefix } from "../../src/client/watch/follow.ts";
+import { watch } from "../../src/client/watch/watch.ts";
 
 const TIMEOUT_MS = 5_000;
 

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { decodeBatches } from "../../src/client/watch-stream.ts";
+import { decodeBatches } from "../../src/client/watch/watch-stream.ts";
 import { Cluster, type ClusterOptions } from "../support/cluster.ts";
 import { clientOf } from "../client/fixtures.ts";
 import { until } from "../support/until.ts";

@@ -3,7 +3,7 @@ import { Buffer } from "node:buffer";
 import { expect, test } from "vitest";
 import { parseJson } from "../../src/lib/json-problem.ts";
 import { decodeText } from "../../src/lib/text.nodejs.ts";
-import { withScheme } from "../../src/client/endpoint.ts";
+import { withScheme } from "../../src/client/transport/endpoint.ts";
 import { parseBoolean, parseDuration, parseList, parseSize } from "../../src/lib/parse.ts";
 import { SAVED_AS } from "../support/text-encodings.ts";
 

@@ -5,7 +5,7 @@ import http from "node:http";
 import https from "node:https";
 import type { LookupFunction, Socket } from "node:net";
 import { getProfileName, parseKnownFiles } from "@smithy/core/config";
-import { PATIENT, raceAddresses } from "../../client/address-race.ts";
+import { PATIENT, raceAddresses } from "../../client/transport/address-race.ts";
 import { InputError } from "../../lib/input-error.ts";
 import { decodePem } from "../../lib/pem.nodejs.ts";
 import { checkSize, readAll } from "../../lib/read-input.nodejs.ts";

@@ -1,7 +1,7 @@
 /** Parsers for arguments and options. They throw InvalidArgumentError, which commander prints. */
 import { Argument, InvalidArgumentError, Option } from "commander";
 import { TTL_MIN_MS } from "../../client/arguments.ts";
-import { parseEndpoint, withScheme } from "../../client/endpoint.ts";
+import { parseEndpoint, withScheme } from "../../client/transport/endpoint.ts";
 import type { WatchEventKind } from "../../client/index.ts";
 import { validateLeaseId } from "../../client/values.ts";
 import { normalizeOrigin } from "../../lib/url.nodejs.ts";

@@ -1,6 +1,6 @@
 /** Reads the credentials of a command from its flags and environment variables. */
 import { Option } from "commander";
-import type { Identity } from "../../client/endpoint.ts";
+import type { Identity } from "../../client/transport/endpoint.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import type { Passwords } from "./input.ts";
 import { hideSecrets } from "./secrets.ts";

@@ -1,5 +1,5 @@
 /** Keeps the passwords and tokens of the arguments out of the output, which may be logged. */
-import { parseEndpoint } from "../../client/endpoint.ts";
+import { parseEndpoint } from "../../client/transport/endpoint.ts";
 
 const USER_OPTIONS: readonly string[] = ["--user", "-u"];
 const ENDPOINT_OPTIONS: readonly string[] = ["--endpoints", "-e"];

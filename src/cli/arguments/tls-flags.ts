@@ -2,8 +2,8 @@
 import { resolve } from "node:path";
 import { Option } from "commander";
 import type { QuorateError } from "../../client/error.ts";
-import { secureContextOf, type TlsOptions } from "../../client/tls-options.ts";
-import { isUntrustedCa } from "../../client/tls-problem.ts";
+import { secureContextOf, type TlsOptions } from "../../client/transport/tls-options.ts";
+import { isUntrustedCa } from "../../client/transport/tls-problem.ts";
 import { type PemKind, readPemFile } from "../../lib/pem.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
 

@@ -1,7 +1,7 @@
 /** Ends the processes of a program before its lock can pass to another holder. */
 import { now, sleepUntil } from "../../client/clock.ts";
 import type { Lock } from "../../client/index.ts";
-import { lockLost } from "../../client/locks.ts";
+import { lockLost } from "../../client/locks/locks.ts";
 import type { ProcessTree } from "./process-tree.ts";
 
 export interface HeldLock {

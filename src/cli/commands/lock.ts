@@ -3,7 +3,7 @@ import { hostname, userInfo } from "node:os";
 import { Argument, type Command, InvalidArgumentError, Option } from "commander";
 import { QuorateError } from "../../client/error.ts";
 import type { Lock } from "../../client/index.ts";
-import { stripOwnerSuffix } from "../../client/locks.ts";
+import { stripOwnerSuffix } from "../../client/locks/locks.ts";
 import { unlessRefused } from "../../lib/system.nodejs.ts";
 import { UNIT_MS } from "../../lib/parse.ts";
 import { runProgram, splitAtDashes } from "../child/run-program.ts";

@@ -1,6 +1,6 @@
 /** `quorate status`: shows the status of each endpoint. */
 import type { Command } from "commander";
-import type { Caller } from "../../client/caller.ts";
+import type { Caller } from "../../client/transport/caller.ts";
 import { QuorateError } from "../../client/error.ts";
 import type { EndpointStatus, NodeStatus } from "../../client/index.ts";
 import { CommandError, EXIT } from "../exit.ts";

@@ -1,7 +1,7 @@
 /** `quorate top`: shows a live view of the cluster. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, Option } from "commander";
-import type { Caller } from "../../client/caller.ts";
+import type { Caller } from "../../client/transport/caller.ts";
 import { isTransient, QuorateError } from "../../client/error.ts";
 import { LinkedController } from "../../client/linked-controller.ts";
 import { unlessRefused } from "../../lib/system.nodejs.ts";

@@ -2,9 +2,9 @@
 import { Buffer, isUtf8 } from "node:buffer";
 import type { Command } from "commander";
 import { isTransient, QuorateError } from "../../client/error.ts";
-import type { Projection } from "../../client/follow.ts";
+import type { Projection } from "../../client/watch/follow.ts";
 import { LinkedController } from "../../client/linked-controller.ts";
-import { backoffMs, pause } from "../../client/retries.ts";
+import { backoffMs, pause } from "../../client/transport/retries.ts";
 import { UNIT_MS } from "../../lib/parse.ts";
 import { durationParser, formatExactDuration, keyArgument } from "../arguments/argument-parsers.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
@@ -159,7 +159,7 @@ async function watchUntil(
   signal: AbortSignal,
 ): Promise<number> {
   // Imported here, as the other commands start faster without it.
-  const { Followed } = await import("../../client/follow.ts");
+  const { Followed } = await import("../../client/watch/follow.ts");
   signal.throwIfAborted();
   let heldAt: number | null = null;
   let lists = 0;

@@ -1,5 +1,5 @@
 /** The note of `quorate du` on what fills the quota, including data that belongs to no prefix. */
-import type { Caller } from "../../client/caller.ts";
+import type { Caller } from "../../client/transport/caller.ts";
 import { describeParts, type UsedParts } from "../../core/kv/used-parts.ts";
 import { QUOTA_WARNING_RATIO } from "../../service/space/space-warning.ts";
 import { warn } from "../session.ts";

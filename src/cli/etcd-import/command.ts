@@ -1,7 +1,7 @@
 /** `quorate import etcd`: copies the data of a running etcd cluster. */
 import { type Command, Option } from "commander";
-import { completeEndpoint, parseEndpoint } from "../../client/endpoint.ts";
-import type { TlsOptions } from "../../client/tls-options.ts";
+import { completeEndpoint, parseEndpoint } from "../../client/transport/endpoint.ts";
+import type { TlsOptions } from "../../client/transport/tls-options.ts";
 import { resolveUserAndPassword } from "../arguments/credentials.ts";
 import { nonEmptyParser, onlyOnce, readEndpoints } from "../arguments/argument-parsers.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "../session.ts";

@@ -5,7 +5,7 @@
  */
 import type { Abortable } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Endpoint } from "../../client/endpoint.ts";
+import type { Endpoint } from "../../client/transport/endpoint.ts";
 import { quoteName } from "../../etcd/files/limit-violations.ts";
 import {
   EtcdGateway,

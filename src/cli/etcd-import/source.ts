@@ -12,10 +12,10 @@ import {
   type Transport,
 } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
-import type { Endpoint } from "../../client/endpoint.ts";
-import { connectionProblem } from "../../client/http-client.ts";
+import type { Endpoint } from "../../client/transport/endpoint.ts";
+import { connectionProblem } from "../../client/transport/http-client.ts";
 import { LinkedController } from "../../client/linked-controller.ts";
-import { secureContextOf, type TlsOptions } from "../../client/tls-options.ts";
+import { secureContextOf, type TlsOptions } from "../../client/transport/tls-options.ts";
 import { type OpenFile, spoolToTempFile } from "../../etcd/files/files.ts";
 import { Auth, KV, Maintenance, Watch, type WatchResponse } from "../../etcd/proto/etcd_pb.ts";
 import { CommandError, EXIT } from "../exit.ts";

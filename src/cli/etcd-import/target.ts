@@ -2,10 +2,10 @@
 import { Buffer } from "node:buffer";
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Call, Caller, type CallerOptions } from "../../client/caller.ts";
-import type { Identity } from "../../client/endpoint.ts";
+import { type Call, Caller, type CallerOptions } from "../../client/transport/caller.ts";
+import type { Identity } from "../../client/transport/endpoint.ts";
 import { isTransient, QuorateError } from "../../client/error.ts";
-import { Leases } from "../../client/leases.ts";
+import { Leases } from "../../client/locks/leases.ts";
 import { listAll, listPage } from "../../client/lists.ts";
 import { type Sizes, usageOf } from "../../client/usage.ts";
 import { Users } from "../../client/users.ts";

@@ -1,8 +1,8 @@
 /** Collects the changes of a followed prefix until a pull takes them, as whole revisions. */
 import { Buffer } from "node:buffer";
-import type { Entries, Projection } from "../../client/follow.ts";
+import type { Entries, Projection } from "../../client/watch/follow.ts";
 import type { Entry, NamedKey } from "../../client/values.ts";
-import type { WatchEvent } from "../../client/watch-stream.ts";
+import type { WatchEvent } from "../../client/watch/watch-stream.ts";
 
 /** What turns the state that was taken last into that of `revision`. */
 export interface Changes {

@@ -11,7 +11,7 @@ import {
   type Step,
   stepOf,
   withCurrentValue,
-} from "../../client/undo.ts";
+} from "../../client/undo/undo.ts";
 import { KEY_BYTES_MAX } from "../../core/kv/mvcc/key.ts";
 import { textToByteString } from "../../lib/buffer.nodejs.ts";
 import { oneLine } from "../../lib/text.ts";

@@ -2,7 +2,7 @@
  * Finds the keys of locks. That takes the id of each key's lease, which lists lack once the lease
  * has ended. Only the etcd gateway always has it.
  */
-import { type LockReason, lockReasonOf } from "../../client/undo.ts";
+import { type LockReason, lockReasonOf } from "../../client/undo/undo.ts";
 import { endOfPrefix } from "../../lib/bytes.ts";
 import type { EtcdGateway, KeysPage } from "../gateway/etcd-gateway.ts";
 import { CommandError, EXIT } from "../exit.ts";

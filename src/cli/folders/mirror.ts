@@ -2,7 +2,7 @@
  * Synchronizes a folder with a set of keys. The first round compares all names. Later rounds
  * compare only the changed names, so the cost of a change does not depend on the number of keys.
  */
-import type { LockReason } from "../../client/undo.ts";
+import type { LockReason } from "../../client/undo/undo.ts";
 import { Output } from "../output/output.ts";
 import { Progress } from "../output/progress.ts";
 import type { IsExcluded } from "./exclusions.ts";

@@ -4,10 +4,10 @@
  */
 import { byteStringToText } from "../../lib/buffer.nodejs.ts";
 import { isTransient, QuorateError } from "../../client/error.ts";
-import { follow, type Followed } from "../../client/follow.ts";
+import { follow, type Followed } from "../../client/watch/follow.ts";
 import { listPage } from "../../client/lists.ts";
-import { backoffMs, pause } from "../../client/retries.ts";
-import { mayBeLockKey } from "../../client/undo.ts";
+import { backoffMs, pause } from "../../client/transport/retries.ts";
+import { mayBeLockKey } from "../../client/undo/undo.ts";
 import { formatExactDuration } from "../arguments/argument-parsers.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { messageWithHint, type Session } from "../session.ts";

@@ -1,7 +1,7 @@
 /** `quorate pull` without `--watch`: writes one revision, and runs the program. */
 import { Buffer } from "node:buffer";
 import { byteStringToText, textToByteString } from "../../lib/buffer.nodejs.ts";
-import { keysAt, mayBeLockKey } from "../../client/undo.ts";
+import { keysAt, mayBeLockKey } from "../../client/undo/undo.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { historyAt } from "../history/revision-times.ts";
 import { Output } from "../output/output.ts";

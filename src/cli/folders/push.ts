@@ -1,6 +1,6 @@
 /** `quorate push`: compares the files of a folder with the keys of a prefix. */
 import { textToByteString } from "../../lib/buffer.nodejs.ts";
-import { keysAt, type KeyState, type Send, stepsBetween } from "../../client/undo.ts";
+import { keysAt, type KeyState, type Send, stepsBetween } from "../../client/undo/undo.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { historyAt } from "../history/revision-times.ts";
 import { Output } from "../output/output.ts";

@@ -1,8 +1,14 @@
 /** The stages that `push` and `copy` share after their comparison: confirm, write and report. */
 import { QuorateError, withMessage } from "../../client/error.ts";
 import { TXN_ITEMS_MAX, TXN_JSON_BYTES_MAX, isLongTxn } from "../../client/txn-limits.ts";
-import type { Send, Step, Steps, Target } from "../../client/undo.ts";
-import { changedSteps, commit, dryRun, isUnknown, type Writing } from "../../client/undo-commit.ts";
+import type { Send, Step, Steps, Target } from "../../client/undo/undo.ts";
+import {
+  changedSteps,
+  commit,
+  dryRun,
+  isUnknown,
+  type Writing,
+} from "../../client/undo/undo-commit.ts";
 import {
   asOneTransaction,
   BATCH_CHANGES_MAX,
@@ -11,7 +17,7 @@ import {
   transactionOf,
   withRemoval,
   WriteSize,
-} from "../../client/undo-transactions.ts";
+} from "../../client/undo/undo-transactions.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import type { Progress } from "../output/progress.ts";
 import { keepSteps, saveSteps } from "../steps/saved-steps.ts";

@@ -2,13 +2,13 @@
 import { Buffer } from "node:buffer";
 import { json, text as readText } from "node:stream/consumers";
 import { textToByteString } from "../../lib/buffer.nodejs.ts";
-import type { CallerOptions, CallOptions } from "../../client/caller.ts";
-import { type Endpoint, parseEndpoint } from "../../client/endpoint.ts";
+import type { CallerOptions, CallOptions } from "../../client/transport/caller.ts";
+import { type Endpoint, parseEndpoint } from "../../client/transport/endpoint.ts";
 import { QuorateError } from "../../client/error.ts";
-import type { UncheckedResponse } from "../../client/http-client.ts";
+import type { UncheckedResponse } from "../../client/transport/http-client.ts";
 import type { TlsOptions } from "../../client/index.ts";
 import { LinkedController } from "../../client/linked-controller.ts";
-import { pause } from "../../client/retries.ts";
+import { pause } from "../../client/transport/retries.ts";
 import { endOfPrefix } from "../../lib/bytes.ts";
 import { MIB } from "../../lib/read-input.nodejs.ts";
 import { decodeStream } from "../../lib/text.nodejs.ts";

@@ -4,11 +4,15 @@
  */
 import type { Socket } from "node:net";
 import type { buildConnector } from "undici";
-import { racingConnector } from "../../client/address-race.ts";
-import type { Endpoint } from "../../client/endpoint.ts";
-import { HttpClient, type HttpRequest, type UncheckedResponse } from "../../client/http-client.ts";
-import { secureContextOf, type TlsOptions } from "../../client/tls-options.ts";
-import { createConnector } from "../../client/undici.ts";
+import { racingConnector } from "../../client/transport/address-race.ts";
+import type { Endpoint } from "../../client/transport/endpoint.ts";
+import {
+  HttpClient,
+  type HttpRequest,
+  type UncheckedResponse,
+} from "../../client/transport/http-client.ts";
+import { secureContextOf, type TlsOptions } from "../../client/transport/tls-options.ts";
+import { createConnector } from "../../client/transport/undici.ts";
 
 /** This allows for a first name server that does not respond. */
 const CONNECT_TIMEOUT_MS = 10_000;

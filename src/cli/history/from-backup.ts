@@ -4,13 +4,13 @@ import { type SearchStep, searchArchive } from "../../backup/reading/archive-sea
 import { Identities } from "../../backup/reading/decryption.ts";
 import { type PastState, readStore, revisionBefore } from "../../backup/reading/read-store.ts";
 import { describeState } from "../../backup/reading/replay.ts";
-import { decodeEvent } from "../../client/watch-stream.ts";
+import { decodeEvent } from "../../client/watch/watch-stream.ts";
 import { expandChanges } from "../../core/kv/mvcc/deleted-range.ts";
 import type { Key } from "../../core/kv/mvcc/key.ts";
 import { revisionBefore as revisionBeforeHistory } from "../../core/kv/snapshot/writer.ts";
 import { EVENT_KINDS, eventOf, type WatchEvent } from "../../core/watch/selection.ts";
 import { serializeEvent } from "../../http/routes/sse.ts";
-import { hidesRenewals } from "../../client/lock-renewals.ts";
+import { hidesRenewals } from "../../client/locks/lock-renewals.ts";
 import { must } from "../../lib/assert.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import type { HistoryQuery, HistorySource } from "./sources.ts";

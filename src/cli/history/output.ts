@@ -7,7 +7,7 @@ import {
   isRenewal,
   type KeyVersion,
   LOCKS_PREFIX,
-} from "../../client/lock-renewals.ts";
+} from "../../client/locks/lock-renewals.ts";
 import { formatTime, oncePerSecond } from "../../lib/time.nodejs.ts";
 import { TIMES_MAX } from "./revision-times.ts";
 import { type Row, rowsOf } from "./rows.ts";

@@ -1,7 +1,7 @@
 /** Reads the changes between two revisions from the cluster's history, through a watch. */
-import type { Caller } from "../../client/caller.ts";
+import type { Caller } from "../../client/transport/caller.ts";
 import { LinkedController } from "../../client/linked-controller.ts";
-import { batchesOf, checkOptions } from "../../client/watch.ts";
+import { batchesOf, checkOptions } from "../../client/watch/watch.ts";
 import type { Change } from "../output/change-output.ts";
 import { CommandError, EXIT } from "../exit.ts";
 

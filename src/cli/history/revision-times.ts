@@ -1,5 +1,5 @@
 /** Asks the cluster for the revision at a time, and for the times of revisions. */
-import type { Caller } from "../../client/caller.ts";
+import type { Caller } from "../../client/transport/caller.ts";
 import { buildQueryString } from "../../client/values.ts";
 import type { RestorePoint } from "../../backup/reading/backup-content.ts";
 

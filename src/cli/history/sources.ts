@@ -1,7 +1,7 @@
 /** What `quorate history` needs from a source of changes, and the cluster as such a source. */
 import type { RestorePoint } from "../../backup/reading/backup-content.ts";
 import { QuorateError } from "../../client/error.ts";
-import { hidesRenewals } from "../../client/lock-renewals.ts";
+import { hidesRenewals } from "../../client/locks/lock-renewals.ts";
 import { pastChanges } from "./past-changes.ts";
 import { historyAt, timeReader } from "./revision-times.ts";
 import { type Session, warn } from "../session.ts";

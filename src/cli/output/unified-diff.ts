@@ -1,6 +1,6 @@
 /** Formats the change of a value as a unified diff, for `history --diff` and `undo --diff`. */
 import { Buffer } from "node:buffer";
-import type { Step } from "../../client/undo.ts";
+import type { Step } from "../../client/undo/undo.ts";
 import { mapPair, type Pair } from "../../http/values/compared-texts.ts";
 import { diffTexts, type Hunk, isText } from "../../http/values/value-diff.ts";
 import { escapeBeside, escapeInvisible } from "../../lib/invisible.ts";

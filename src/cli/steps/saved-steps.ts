@@ -4,7 +4,7 @@
  * in a temporary file.
  */
 import { Buffer } from "node:buffer";
-import type { Step } from "../../client/undo.ts";
+import type { Step } from "../../client/undo/undo.ts";
 import { type OpenFile, spoolToTempFile } from "../../etcd/files/files.ts";
 
 export interface SavedSteps extends Iterable<Step> {

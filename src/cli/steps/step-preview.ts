@@ -1,8 +1,8 @@
 /** Shows the steps of `undo`, `push` and `copy`, and asks whether to write them. */
 import { Buffer } from "node:buffer";
-import type { LockReason, Send, Step, Steps, Target } from "../../client/undo.ts";
-import { quotaProblem } from "../../client/undo-quotas.ts";
-import type { StepResult } from "../../client/undo-writes.ts";
+import type { LockReason, Send, Step, Steps, Target } from "../../client/undo/undo.ts";
+import { quotaProblem } from "../../client/undo/undo-quotas.ts";
+import type { StepResult } from "../../client/undo/undo-writes.ts";
 import { oneLine } from "../../lib/text.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { isConfirmed } from "../arguments/input.ts";

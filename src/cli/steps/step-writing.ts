@@ -2,9 +2,9 @@
 import { Buffer } from "node:buffer";
 import { isTransient, QuorateError, withMessage } from "../../client/error.ts";
 import { isLongTxn, isReadOnlyTxn, isTooLongForNode, txnKindOf } from "../../client/txn-limits.ts";
-import type { Send } from "../../client/undo.ts";
-import { TOO_LARGE, type Writing } from "../../client/undo-commit.ts";
-import { BATCH_CHANGES_MAX } from "../../client/undo-transactions.ts";
+import type { Send } from "../../client/undo/undo.ts";
+import { TOO_LARGE, type Writing } from "../../client/undo/undo-commit.ts";
+import { BATCH_CHANGES_MAX } from "../../client/undo/undo-transactions.ts";
 import { byteStringToText, textToByteString } from "../../lib/buffer.nodejs.ts";
 import { pastChanges } from "../history/past-changes.ts";
 import type { Session } from "../session.ts";

@@ -7,7 +7,7 @@ import {
   stepsBetween,
   stepsOfChange,
   type Target,
-} from "../../client/undo.ts";
+} from "../../client/undo/undo.ts";
 import { byteStringToText, textToByteString } from "../../lib/buffer.nodejs.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import type { Selection } from "./command-line.ts";

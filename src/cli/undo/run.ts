@@ -1,9 +1,9 @@
 /** The stages of `quorate undo`: compare, confirm, write and report. */
 import { QuorateError } from "../../client/error.ts";
-import type { Steps } from "../../client/undo.ts";
-import { isUnknown } from "../../client/undo-commit.ts";
-import { exceedsBatch } from "../../client/undo-transactions.ts";
-import { applySteps } from "../../client/undo-writes.ts";
+import type { Steps } from "../../client/undo/undo.ts";
+import { isUnknown } from "../../client/undo/undo-commit.ts";
+import { exceedsBatch } from "../../client/undo/undo-transactions.ts";
+import { applySteps } from "../../client/undo/undo-writes.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { historyAt } from "../history/revision-times.ts";
 import { Output } from "../output/output.ts";

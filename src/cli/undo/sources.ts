@@ -8,7 +8,7 @@ import {
   keysAt,
   type Send,
   type Target,
-} from "../../client/undo.ts";
+} from "../../client/undo/undo.ts";
 import { validateLeaseId } from "../../client/values.ts";
 import { type Key, keyAfter, prefixEnd } from "../../core/kv/mvcc/key.ts";
 import { type Page, runToCompletion } from "../../core/kv/mvcc/range.ts";

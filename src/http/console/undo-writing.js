@@ -1,4 +1,4 @@
-/** How the writes of an undo reach the cluster: the `Writing` of src/client/undo-commit.ts. */
+/** How the writes of an undo reach the cluster: the `Writing` of src/client/undo/undo-commit.ts. */
 import { request } from "./api.js";
 import { noResponse } from "./api-error.js";
 import { transact } from "./key-api.js";

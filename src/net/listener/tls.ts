@@ -2,7 +2,7 @@
 import { constants, type X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { createServer, type SecureContextOptions, type TLSSocket } from "node:tls";
-import { certificateProblem } from "../../client/tls-problem.ts";
+import { certificateProblem } from "../../client/transport/tls-problem.ts";
 import { explainOpenSslRejection } from "../../lib/openssl-quirks.nodejs.ts";
 import { addressOf } from "../../lib/network.nodejs.ts";
 import { registerTlsConnection, type TlsRefusal } from "../../lib/tls.nodejs.ts";

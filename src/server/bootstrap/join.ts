@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Dispatcher } from "undici";
 import { z } from "zod";
 import { LinkedController } from "../../client/linked-controller.ts";
-import { tlsProblem } from "../../client/tls-problem.ts";
+import { tlsProblem } from "../../client/transport/tls-problem.ts";
 import type { Config } from "../config/config.ts";
 import { byteString, byteStringToBytes } from "../../lib/bytes.ts";
 import { isPlainName } from "../../lib/text.ts";

@@ -7,7 +7,7 @@ import { type Command, Option } from "commander";
 import { InputError } from "../../lib/input-error.ts";
 import { readTextFile, trimEnvValue } from "../../lib/text.nodejs.ts";
 import { lineAt } from "../../lib/text.ts";
-import { withScheme } from "../../client/endpoint.ts";
+import { withScheme } from "../../client/transport/endpoint.ts";
 import { normalizeUrl } from "../../lib/url.nodejs.ts";
 import { nearestName } from "../../lib/parse.ts";
 import type { NodeId } from "../../core/raft/types.ts";

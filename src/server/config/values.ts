@@ -2,7 +2,7 @@
 import type { Server } from "node:net";
 import { resolve } from "node:path";
 import { z } from "zod";
-import { withScheme } from "../../client/endpoint.ts";
+import { withScheme } from "../../client/transport/endpoint.ts";
 import { formatExactTime } from "../../lib/time.nodejs.ts";
 import { parseAbsoluteTime } from "../../lib/time-parts.nodejs.ts";
 import { normalizeOrigin, normalizeUrl } from "../../lib/url.nodejs.ts";
@@ -210,7 +210,7 @@ export function asAddress(where: Address | SocketFile): Address {
   return "path" in where ? { host: "localhost", port: 0 } : where;
 }
 
-export { isLoopback } from "../../client/endpoint.ts";
+export { isLoopback } from "../../client/transport/endpoint.ts";
 
 /** Reads URLs without a path. */
 export function peerUrls() {

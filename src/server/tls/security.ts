@@ -1,7 +1,7 @@
 /** Sets up TLS for the client port, the peer port and outgoing connections. */
 import type { LookupFunction } from "node:net";
 import { Agent, buildConnector, type Dispatcher } from "undici";
-import { racingConnector } from "../../client/address-race.ts";
+import { racingConnector } from "../../client/transport/address-race.ts";
 import type { TlsOptions } from "../../net/listener/tls.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import type { Config } from "../config/config.ts";

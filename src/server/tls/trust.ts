@@ -1,7 +1,7 @@
 /** Certificate checks and trust anchors that go beyond OpenSSL's defaults. */
 import { X509Certificate } from "node:crypto";
 import type { TLSSocket } from "node:tls";
-import { certificateProblem } from "../../client/tls-problem.ts";
+import { certificateProblem } from "../../client/transport/tls-problem.ts";
 import { isValidForAnyHost } from "../../lib/tls.nodejs.ts";
 import type { Revocations } from "./revocations.ts";
 import { isInDate } from "./validity.ts";

@@ -1,9 +1,9 @@
 /** Planted bugs: undo and prefix quotas. */
 import type { Mutation } from "../mutation.ts";
 
-const steps = "src/client/undo.ts";
-const transactions = "src/client/undo-transactions.ts";
-const preview = "src/client/undo-quotas.ts";
+const steps = "src/client/undo/undo.ts";
+const transactions = "src/client/undo/undo-transactions.ts";
+const preview = "src/client/undo/undo-quotas.ts";
 
 const tests = ["test/client/undo-model.slow.test.ts"];
 const storeTests = ["test/core/kv/deleted-history.test.ts"];
