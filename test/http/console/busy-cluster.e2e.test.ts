@@ -38,7 +38,7 @@ async function startCluster() {
   const request = { method: "POST", body: {}, headers: { authorization }, dispatcher };
   const { token } = (await call(`${urls[0]}/v1/tokens`, request)).body;
   const api = async (method, path, body?) => {
-    const headers = { authorization: `Bearer ${token}`, "quorate-timeout-ms": "60000" };
+    const headers = { authorization: `Bearer ${String(token)}`, "quorate-timeout-ms": "60000" };
     const options = { method, body, headers, dispatcher, timeoutMs: 60_000 };
     const reply = await call(urls[2] + path, options);
     expect(reply.status, JSON.stringify(reply.body)).toBeLessThan(300);
@@ -117,7 +117,7 @@ test.skipIf(browserPath === null)("every view works on a busy cluster over TLS",
     ["leases", "worker-9", "[aria-label=Locks]"],
     ["leases", "services/web", "[aria-label=Leases]"],
     ["leases?lock=job-21", "worker-11", "[aria-label='Lock job-21']"],
-    [`leases?lease=${lease}`, "services/web", ".lease"],
+    [`leases?lease=${String(lease)}`, "services/web", ".lease"],
     ["users", "console session", "main"],
   ];
   for (const [at, [hash, text, selector]] of views.entries()) {

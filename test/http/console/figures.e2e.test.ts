@@ -113,7 +113,7 @@ describe.skipIf(browserPath === null)("the console", () => {
       const original = fetch;
       globalThis.fetch = async (url, init) => {
         const response = await original(url, init);
-        if (!String(url).endsWith("/backup")) return response;
+        if (!response.url.endsWith("/backup")) return response;
         const cut = new TransformStream({ flush: (out) => out.error(new TypeError("network")) });
         return new Response(response.body.pipeThrough(cut), response);
       };
