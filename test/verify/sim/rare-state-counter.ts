@@ -1,3 +1,7 @@
+/**
+ * Rare states that a simulation must reach. Each exercises a rule that ordinary runs leave
+ * untested, so a long run that misses one fails.
+ */
 const LIVENESS = [
   "lasting faults began during a membership change",
   "lasting faults began beside a learner",
@@ -25,10 +29,7 @@ const RARE_IN_MODE = {
   ],
 } as const;
 
-/**
- * Rare states that a simulation must reach. Each exercises a rule that ordinary runs leave
- * untested, so a long run that misses one fails.
- */
+/** The rare states of a run that mixes all modes. */
 const RARE = [
   "an election ended without a leader",
   "two nodes led at once",
