@@ -5,7 +5,8 @@ import {
   decidingRevisions,
   foldRows,
   isBusy,
-  repeatedUpdates,
+  isRemoval,
+  repeatedChanges,
 } from "./change-rows.js";
 import { KeyLink, Pager, Status } from "./components.js";
 import { count, dateTime } from "./format.js";
@@ -99,9 +100,9 @@ export async function readLastRemoval(key, { floor, until }, signal) {
   return (await readBackwards({ key }, search, signal)).rows[0] ?? null;
 }
 
-/** The list of a single key has each of its updates. */
+/** The list of a single key has each of its changes. */
 function repeatedIn(target, rows) {
-  return target.key === undefined ? repeatedUpdates(rows) : [];
+  return target.key === undefined ? repeatedChanges(rows) : [];
 }
 
 /** Leaves out the keys that were only edited often, as a mistake is likely among those. */
@@ -170,8 +171,8 @@ function ChangeList({ target }) {
       ${cutAt !== null && html`<p class="hint">${cutNote(target, cutAt)}</p>`}
       ${
         repeated.length > 0 &&
-        html`<h4>Repeated updates <small>Open a key to see each of its updates.</small></h4>
-          <${Rows} label="Repeated updates" rows=${repeated} size=${REPEATED_PAGE}
+        html`<h4>Repeated changes <small>Open a key to see each of its changes.</small></h4>
+          <${Rows} label="Repeated changes" rows=${repeated} size=${REPEATED_PAGE}
             target=${target} />`
       }
     </section>
@@ -186,7 +187,7 @@ function cutNote({ key }, revision) {
 
 /** Stays the same while a folded row takes in further changes, so that it keeps the focus. */
 function idOf(row) {
-  if (row.times !== undefined) return row.names.join();
+  if (row.times !== undefined) return `${row.parts ? "turnover" : "updates"} ${row.names}`;
   return row.parts === undefined ? row.revision : `from ${row.parts.at(-1).revision}`;
 }
 
@@ -216,6 +217,9 @@ function targetsOf({ key, keys }, open) {
 }
 
 function summaryOf({ keys, what, times, parts }) {
+  if (times !== undefined && parts !== undefined) {
+    return `${keys > 1 ? "keys " : ""}created and removed repeatedly (${count(times)} changes)`;
+  }
   const subject = keys > 1 ? `${count(keys)}${keys === COUNTED_MAX ? " or more" : ""} keys ` : "";
   if (times !== undefined) return `${subject}${what} ${count(times)} times`;
   if (parts === undefined) return subject + what;
@@ -225,15 +229,16 @@ function summaryOf({ keys, what, times, parts }) {
 
 /** Keys that were removed can be seen, and compared, only in the state before that. */
 function RevisionLink({ row, target }) {
-  const { revision, what } = row.parts?.at(-1) ?? row;
-  const isRemoval = what === "deleted" || what === "expired";
-  const href = keysHash({ ...target, revision: isRemoval ? revision - 1 : revision });
-  return html`<a href=${href}>${isRemoval ? "before " : ""}revision ${revision}</a>`;
+  const first = row.parts?.at(-1) ?? row;
+  const { revision } = first;
+  const href = keysHash({ ...target, revision: isRemoval(first) ? revision - 1 : revision });
+  return html`<a href=${href}>${isRemoval(first) ? "before " : ""}revision ${revision}</a>`;
 }
 
 /** For several keys, `row.key` is the folder that has them all. */
 function Change({ row, target, onUnfold }) {
-  const { revision, key, keys, parts } = row;
+  const { revision, key, keys, parts, times } = row;
+  const isTurnover = parts !== undefined && times !== undefined;
   const targets = targetsOf(row, target);
   const undo = () =>
     parts ? askToUndoDeletes(parts, targets) : askToUndoChange(revision, targets);
@@ -246,8 +251,11 @@ function Change({ row, target, onUnfold }) {
         ${summaryOf(row)}
       </span>
       ${parts && html`<button type="button" onClick=${onUnfold}>Show each</button>`}
-      <${RevisionLink} row=${row} target=${target} />
-      <button type="button" onClick=${undo}>Undo from here</button>
+      ${
+        !isTurnover &&
+        html`<${RevisionLink} row=${row} target=${target} />
+          <button type="button" onClick=${undo}>Undo from here</button>`
+      }
     </li>
   `;
 }

@@ -169,7 +169,7 @@ describe.skipIf(browserPath === null)("the console beside busy keys", () => {
     await ui.shows(/rate\s+updated/, ".changes");
     const quiet = ["rate updated", "rate created", "beat/ 60 keys created"];
     expect(await rows(ui)).toEqual(quiet);
-    expect((await rows(ui, "Repeated updates"))[0]).toBe("beat/100 updated 15 times");
+    expect((await rows(ui, "Repeated changes"))[0]).toBe("beat/100 updated 15 times");
     await capture(ui, "busy-changes");
 
     // The open page also folds the updates of a key that becomes busy.
@@ -179,6 +179,30 @@ describe.skipIf(browserPath === null)("the console beside busy keys", () => {
     await ui.click("Undo from here", ".changes li:has-text('rate'):has-text('updated')");
     await ui.confirm("Undo");
     expect((await read("fleet/rate")).value).toBe("good");
+  });
+
+  test("keeps mistakes in Recent changes beside keys that come and go", async () => {
+    await putAll(["web/rate", "web/sessions/admin-1"], "good");
+    await put("web/rate", "bad");
+    const sessions = Array.from({ length: 25 }, () => `sessions/${crypto.randomUUID()}`);
+    for (const session of sessions) {
+      const keys = [`web/${session}`, "web/leader"];
+      for (const key of [...keys, keys[0]]) await put(key, "v");
+      for (const key of keys) await remove(key);
+    }
+    await remove("web/sessions/admin-1");
+    const ui = await open("#/keys?prefix=web/");
+    await ui.shows(/admin-1\s+deleted/, ".changes");
+    // Nothing tells the first session from a key that was there before.
+    const quiet = (await rows(ui)).filter((row) => !row.includes(sessions[0]));
+    expect(quiet).toEqual(["sessions/admin-1 deleted", "rate updated", "2 keys created"]);
+    expect(await rows(ui, "Repeated changes")).toEqual([
+      "leader created and removed repeatedly (50 changes)",
+      "sessions/ keys created and removed repeatedly (73 changes)",
+    ]);
+    await capture(ui, "come-and-go");
+    await ui.click("Show each", ".changes li:has-text('leader')");
+    await ui.shows(/leader\s+deleted/, "[aria-label='Repeated changes']");
   });
 
   test("says when Recent changes is cut, and not before", async () => {

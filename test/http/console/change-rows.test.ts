@@ -1,6 +1,6 @@
 /** How Recent changes folds its rows. */
 import { describe, expect, test } from "vitest";
-import { foldRows, isBusy, repeatedUpdates } from "../../../src/http/console/change-rows.js";
+import { foldRows, isBusy, repeatedChanges } from "../../../src/http/console/change-rows.js";
 
 /** Makes rows, newest first, from changes such as "deleted a/b", which are oldest first. */
 function rowsOf(changes: readonly string[]) {
@@ -13,7 +13,7 @@ function rowsOf(changes: readonly string[]) {
 
 function listed(changes: readonly string[]): string[] {
   const all = rowsOf(changes);
-  const { rows } = foldRows(all, repeatedUpdates(all));
+  const { rows } = foldRows(all, repeatedChanges(all));
   return rows.map(({ what, key, keys }) => `${what} ${key} ${keys}`).reverse();
 }
 
@@ -26,7 +26,7 @@ describe("a key with many updates", () => {
     const all = rowsOf(updates("a", times));
     const timeOf = (revision: number) => new Date(revision * periodMs).toISOString();
     const known = new Map(all.map(({ revision }) => [revision, timeOf(revision)]));
-    return repeatedUpdates(all).some((own) => isBusy(own, known));
+    return repeatedChanges(all).some((own) => isBusy(own, known));
   };
 
   test("is busy if they come quickly, or if there are very many", () => {
@@ -35,6 +35,26 @@ describe("a key with many updates", () => {
 
   test("is not busy if it is only edited now and then", () => {
     expect([isBusyAt(9, 1_000), isBusyAt(99, 60_000)]).toEqual([false, false]);
+  });
+});
+
+describe("keys that come and go", () => {
+  const ids = Array.from({ length: 30 }, (_, at) => `a/${at}`);
+
+  test("are folded while their lives overlap, but an update of one that stays is not", () => {
+    const changes = ids.flatMap((key, at) => [`created a/new-${at}`, `expired ${key}`]);
+    expect(listed([...changes, "updated a/new-3"])).toEqual(["updated a/new-3 1"]);
+  });
+
+  test("do not include a folder that was filled and then emptied", () => {
+    const changes = ["created", "deleted"].flatMap((what) => ids.map((key) => `${what} ${key}`));
+    expect(listed(changes).at(-1)).toBe("deleted a/ 30");
+  });
+
+  test("do not hide a series of deletes of older keys between them", () => {
+    const visit = (key: string) => [`created ${key}-new`, `deleted ${key}-new`];
+    const changes = ids.flatMap((key) => [`deleted ${key}`, ...visit(key)]);
+    expect(listed(changes)).toEqual(["deleted a/ 30"]);
   });
 });
 

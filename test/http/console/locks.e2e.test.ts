@@ -56,7 +56,7 @@ browserTest("Recent changes keeps a mistake in view among renewals", async () =>
   await ui.shows(NOTE, ".changes");
 
   await ui.page.locator(".changes .hint a").click();
-  await ui.shows("Repeated updates", ".changes");
+  await ui.shows("Repeated changes", ".changes");
   expect(ui.hash).toBe("#/keys?prefix=locks/");
   expect((await changesOf(ui)).at(-1)).toBe("job/web-1 updated 3,100 times");
   expect(await ui.page.locator(".changes").innerText()).not.toContain(NOTE);
