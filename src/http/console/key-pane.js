@@ -93,7 +93,7 @@ function PastActions({ old, current }) {
   `;
 }
 
-function askToDelete({ key, revision }) {
+function askToDelete({ key, revision, createRevision }) {
   const label = keyLabel(key);
   let guard = { revision };
   const dialog = openDialog({
@@ -102,7 +102,7 @@ function askToDelete({ key, revision }) {
     fields: [{ name: "name", label: "Type the key to confirm", mustBe: label }],
     action: "Delete",
     isDanger: true,
-    async run() {
+    async run(_, { isRetry }) {
       const deletedAt = await commit(guardedTxn([{ key, ...guard, value: null }]));
       if (deletedAt !== null) return offerUndo(`Deleted ${label}`, deletedAt, { key });
       const current = await readKey(key, null);
@@ -111,7 +111,12 @@ function askToDelete({ key, revision }) {
       guard = { createRevision: current.createRevision };
       dialog.update({ action: "Delete anyway" });
       const offer = "You can delete it anyway, whatever its value is by then.";
-      throw new Error(`Another client has changed this key, so it was not deleted. ${offer}`);
+      // The cluster keeps the result of an unconfirmed attempt only for a limited time.
+      const reason =
+        isRetry && current.createRevision !== createRevision
+          ? "Your earlier attempt may have been applied. Another client has created this key again."
+          : "Another client has changed this key, so it was not deleted.";
+      throw new Error(`${reason} ${offer}`);
     },
   });
 }

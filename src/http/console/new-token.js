@@ -19,12 +19,28 @@ export async function revokeToken(id, mayBeGone) {
   });
 }
 
+/** When a token of the list was created, if it has the lifetime that `body` asks for. */
+function creationTimeOf(token, body) {
+  return Date.now() + token.expires_in_ms - body.ttl * 1_000;
+}
+
 /** Whether a token of the list can be the result of an attempt. */
 function mayComeFrom({ body, knownIds, sentAt }, token) {
-  const ageMs = body.ttl * 1_000 - token.expires_in_ms;
-  const hasAge = ageMs > -AGE_TOLERANCE_MS && ageMs < Date.now() - sentAt + AGE_TOLERANCE_MS;
+  const time = creationTimeOf(token, body);
+  const hasAge = time > sentAt - AGE_TOLERANCE_MS && time < Date.now() + AGE_TOLERANCE_MS;
   const isAlike = token.user === body.user && token.purpose === body.purpose;
   return hasAge && isAlike && !knownIds.has(token.id);
+}
+
+/** A user who has seen the attempt fail may create the same token elsewhere, and use it. */
+function isLaterThan({ body, failedAt }, token) {
+  return creationTimeOf(token, body) > failedAt + AGE_TOLERANCE_MS;
+}
+
+function doubtOf(ids) {
+  const text = "The unconfirmed attempt may have created";
+  if (ids.length === 1) return `${text} the token ${ids[0]}. Revoke it if nobody uses it.`;
+  return `${text} one of the tokens ${ids.join(", ")}. Revoke the one that nobody uses.`;
 }
 
 /** The attempts of one dialog. */
@@ -43,7 +59,7 @@ export class TokenCreation {
       const attempt = { body, knownIds, sentAt: Date.now() };
       const options = { body, authorization };
       const { id, token } = await write("POST", "/v1/tokens", options).catch((error) => {
-        if (error.outcome === "unknown") this.#unseen = attempt;
+        if (error.outcome === "unknown") this.#unseen = { ...attempt, failedAt: Date.now() };
         throw error;
       });
       if (signal.aborted) this.#unseen = { ...attempt, id };
@@ -70,12 +86,11 @@ export class TokenCreation {
       ? [attempt]
       : (await readTokens()).filter((token) => mayComeFrom(attempt, token));
     const ids = found.map(({ id }) => id);
-    if (ids.length === 1) {
+    if (ids.length === 1 && (attempt.id || !isLaterThan(attempt, found[0]))) {
       await revokeToken(ids[0], true);
       notify("Revoked the token that was created but not shown");
-    } else if (ids.length > 1) {
-      const text = `The unconfirmed attempt may have created one of the tokens ${ids.join(", ")}.`;
-      notify(`${text} Revoke the one that nobody uses.`, true);
+    } else if (ids.length > 0) {
+      notify(doubtOf(ids), true);
     }
     this.#unseen = null;
   }

@@ -1,4 +1,5 @@
 /** A write that is confirmed again has no second effect. The tests share one node. */
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Route } from "playwright-core";
 import { describe, expect, test } from "vitest";
 import { browserPath } from "../../support/browser.ts";
@@ -101,6 +102,28 @@ describe.skipIf(browserPath === null)("the console after a lost response", () =>
     expect((await read("one")).value).toBe("theirs");
   });
 
+  test("does not deny a delete that the cluster has forgotten", async () => {
+    await put("forgotten", "old");
+    const ui = await open("#/keys?key=forgotten");
+    await ui.click("Delete…");
+    await ui.fill("Type the key to confirm", "forgotten");
+    // Without its idempotency key, the first attempt leaves no result to repeat.
+    const forgetAndLose = async (route: Route) => {
+      const { "idempotency-key": _, ...headers } = route.request().headers();
+      await route.fetch({ headers });
+      await route.abort();
+    };
+    await ui.page.route(TXN, forgetAndLose, { times: 1 });
+    await submitUnconfirmed(ui, "Delete");
+    await put("forgotten", "theirs");
+    await ui.click("Delete", "dialog");
+    await ui.button("Delete anyway", "dialog").waitFor();
+    await ui.shows("Another client", "dialog");
+    const text = await ui.page.locator("dialog").innerText();
+    expect(text).not.toContain("was not deleted");
+    expect(text).toContain("created this key again");
+  });
+
   test("reports the keys of a lease that it has revoked", async () => {
     const lease = Number((await api("POST", "/v1/leases", { ttl: 600 })).id);
     for (const name of "ab") await put(`leased/${name}`, "v", { lease });
@@ -178,6 +201,21 @@ describe.skipIf(browserPath === null)("the console after a lost response", () =>
     await ui.confirm("Cancel");
     await ui.shows("may have created one of the tokens", ".notice");
     expect(await tokensFor("twins")).toHaveLength(2);
+  });
+
+  test("does not revoke a token that was created elsewhere after its attempt failed", async () => {
+    const ui = await askForToken("elsewhere");
+    await ui.page.route("**/v1/tokens", (route) =>
+      route.request().method() === "POST" ? route.abort() : route.fallback(),
+    );
+    await submitUnconfirmed(ui, "Create");
+    // The console knows the age of a token only to within two seconds.
+    await sleep(3_000);
+    const { id } = await api("POST", "/v1/tokens", { user: "ann", purpose: "elsewhere" });
+    await ui.confirm("Cancel");
+    await ui.shows("token", ".notice");
+    expect(await tokensFor("elsewhere")).toEqual([id]);
+    await ui.shows(`may have created the token ${id}`, ".notice");
   });
 
   test("leaves no token if the dialog is cancelled after a lost response", async () => {
