@@ -24,7 +24,7 @@ export function isRemoval({ what }) {
 /** Returns the rows of each key, or of each group of short-lived keys, that may be busy. */
 export function repeatedChanges(all) {
   const isRepeated = (rows) => repeatsOf(rows).length >= BUSY_REPEATS;
-  const singles = all.filter(({ keys }) => keys === 1);
+  const singles = all.flatMap(singlesOf);
   const alike = Map.groupBy(singles, ({ key }) => patternOf(key));
   const turnovers = [...alike.values()].map(turnoverOf).filter(isRepeated);
   const taken = new Set(turnovers.flat());
@@ -34,9 +34,16 @@ export function repeatedChanges(all) {
   return [...turnovers, ...byNames.values().filter(isRepeated)];
 }
 
+/** Unrelated keys can expire in one revision. Each then gets a row that refers to the `whole`. */
+function singlesOf(row) {
+  if (row.keys === 1) return row;
+  if (row.what !== "expired" || row.names === null) return [];
+  return row.names.map((key) => ({ ...row, key, keys: 1, names: [key], whole: row }));
+}
+
 /** Keys such as sessions, or the waiters of a lock, differ only in words that have digits. */
 function patternOf(key) {
-  return key.replace(/[\w-]+/g, (word) => (/\d/.test(word) ? "*" : word));
+  return key.replace(/[\w%-]+/g, (word) => (/\d/.test(word) ? "*" : word));
 }
 
 /**
@@ -85,10 +92,11 @@ export function isBusy(rows, times) {
  * one row with its `parts`.
  */
 export function foldRows(all, busy) {
-  return {
-    rows: foldDeletes(all, new Set(busy.flat())),
-    repeated: busy.map(rowOfBusy).sort(leastBusyFirst),
-  };
+  const folded = new Set(busy.flat());
+  for (const [whole, singles] of Map.groupBy(folded, (row) => row.whole)) {
+    if (singles.length === whole?.keys) folded.add(whole);
+  }
+  return { rows: foldDeletes(all, folded), repeated: busy.map(rowOfBusy).sort(leastBusyFirst) };
 }
 
 /** The row of keys that come and go has its `parts`, and their pattern in place of `names`. */

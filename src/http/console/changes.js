@@ -28,6 +28,7 @@ const SPAN_GROWTH = 4;
 const COUNTED_MAX = 10_000;
 /** The row of a larger change has no `names`, and is never folded. */
 const NAMES_MAX = 20;
+const EXPIRED_NAMES_MAX = 1_000;
 /** The search starts no further span once it has read this many rows and renewals of locks. */
 const SEARCHED_MAX = 50_000;
 /** The search of a prefix reads this many changes of keys, to recognize the busy ones. */
@@ -60,7 +61,8 @@ async function readSpan(target, { tally, ...span }, signal) {
     const row = rows.at(-1);
     if (row.what !== what) row.what = "changed";
     if (!isNewRow) row.key = commonFolder(row.key, key);
-    row.names = row.keys < NAMES_MAX ? [...row.names, key] : null;
+    if (row.keys < (row.what === "expired" ? EXPIRED_NAMES_MAX : NAMES_MAX)) row.names.push(key);
+    else row.names = null;
     if (++row.keys === COUNTED_MAX) break;
   }
   if (rows.at(-1)?.keys !== COUNTED_MAX) return rows;
@@ -188,7 +190,8 @@ function cutNote({ key }, revision) {
 /** Stays the same while a folded row takes in further changes, so that it keeps the focus. */
 function idOf(row) {
   if (row.times !== undefined) return `${row.parts ? "turnover" : "updates"} ${row.names}`;
-  return row.parts === undefined ? row.revision : `from ${row.parts.at(-1).revision}`;
+  if (row.parts === undefined) return `${row.revision} ${row.key}`;
+  return `from ${row.parts.at(-1).revision}`;
 }
 
 function Rows({ label, rows, size, target }) {

@@ -93,11 +93,12 @@ function etcdName({ name, isCertain }) {
 function etcdReleaseButton({ name, holder, isCertain }) {
   if (!isCertain) return null;
   return html`<${ReleaseButton} name=${keyLabel(name)} owner="the client with lease ${holder.lease}"
-    body=${html`<${DeletedKey} item=${holder} />`} release=${() => deleteUnchanged(holder)} />`;
+    body=${html`<${DeletedKey} item=${holder} />`} release=${() => deleteHolder(holder)} />`;
 }
 
-async function deleteUnchanged({ key, revision }) {
-  return (await commit(guardedTxn([{ key, revision, value: null }]))) !== null;
+/** An owner may rewrite its key all the time, so only a key that was created again is kept. */
+async function deleteHolder({ key, createRevision }) {
+  return (await commit(guardedTxn([{ key, createRevision, value: null }]))) !== null;
 }
 
 const valueOf = (item) => (item.value === "" ? NONE : unlessHidden(previewOf(item)));
@@ -130,9 +131,9 @@ function deleteOldestButton({ name, holder, isCertain }) {
       action: "Delete",
       isDanger: true,
       async run() {
-        if (await deleteUnchanged(holder)) notify(`Deleted ${label}`);
+        if (await deleteHolder(holder)) notify(`Deleted ${label}`);
         else if ((await readKey(holder.key, null)) === null) notify(`${label} is already deleted`);
-        else throw new Error("This key has changed, so it was not deleted.");
+        else throw new Error("Another client has created this key again, so it was not deleted.");
       },
     });
   };

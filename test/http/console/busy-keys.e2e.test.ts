@@ -1,6 +1,7 @@
 /** The views of keys beside heartbeats and a colleague's writes. The tests share one node. */
 import { describe, expect, test } from "vitest";
 import { browserPath } from "../../support/browser.ts";
+import { until } from "../../support/until.ts";
 import { keepWriting, rewrite } from "./busy-keys.ts";
 import type { ConsolePage } from "./console-page.ts";
 import { capture, sharedSite } from "./console-site.ts";
@@ -203,6 +204,38 @@ describe.skipIf(browserPath === null)("the console beside busy keys", () => {
     await capture(ui, "come-and-go");
     await ui.click("Show each", ".changes li:has-text('leader')");
     await ui.shows(/leader\s+deleted/, "[aria-label='Repeated changes']");
+  });
+
+  test("also folds short-lived keys that expire together", async () => {
+    await put("app/rate", "bad");
+    for (let round = 0; round < 12; round++) {
+      const keys = numbered(`app/sessions/${round}-`, round === 5 ? 25 : 4);
+      await Promise.all(keys.map((key) => put(key, "v", { ttl: 0.3 })));
+      await until("the sessions have expired", async () => (await count("app/sessions/")) === 0);
+    }
+    const ui = await open("#/keys?prefix=app/");
+    await ui.shows("Undo from here", ".changes");
+    expect(await rows(ui)).toEqual(["rate created"]);
+  });
+
+  test("deletes a registration whose owner rewrites it, but not its successor", async () => {
+    const lease = (await api("POST", "/v3/lease/grant", { TTL: 600 })).ID;
+    const key = `registry/${BigInt(lease).toString(16)}`;
+    const register = (value: string) =>
+      api("POST", "/v3/kv/put", { key: btoa(key), value: btoa(value), lease });
+    await register("load 1");
+    const ui = await open("#/leases");
+    await ui.click("Delete oldest key…");
+    await remove(key);
+    await register("load 2");
+    await ui.click("Delete", "dialog");
+    await ui.shows("it was not deleted", "dialog");
+    await ui.confirm("Cancel");
+    await ui.shows("load 2", "tr");
+    await ui.click("Delete oldest key…");
+    await register("load 3");
+    await ui.confirm("Delete");
+    expect(await count("registry/")).toBe(0);
   });
 
   test("says when Recent changes is cut, and not before", async () => {

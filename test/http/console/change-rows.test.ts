@@ -46,6 +46,16 @@ describe("keys that come and go", () => {
     expect(listed([...changes, "updated a/new-3"])).toEqual(["updated a/new-3 1"]);
   });
 
+  test("hide an expiry of several keys only if all of them come and go", () => {
+    const all = rowsOf(ids.flatMap((key) => [`created ${key}`, `expired ${key}`]));
+    const expiry = (revision: number, names: string[]) => {
+      return { revision, key: "a/", what: "expired", keys: names.length, names };
+    };
+    all.unshift(expiry(101, ["a/1", "a/2"]), expiry(100, ["a/3", "a/config"]));
+    const { rows } = foldRows(all, repeatedChanges(all));
+    expect(rows.map(({ revision }) => revision)).toEqual([100]);
+  });
+
   test("do not include a folder that was filled and then emptied", () => {
     const changes = ["created", "deleted"].flatMap((what) => ids.map((key) => `${what} ${key}`));
     expect(listed(changes).at(-1)).toBe("deleted a/ 30");
