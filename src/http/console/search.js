@@ -40,7 +40,7 @@ async function* existingMatches({ text, revision, onScanned }, scopes, signal) {
 /** The combining accents of Latin, Greek and Cyrillic. Other scripts use their marks as letters. */
 const ACCENTS = /[\u0300-\u036f]/g;
 
-/** Removes the differences that a user cannot see or type: case, spaces, accents and normal form. */
+/** The combining accents of Latin, Greek and Cyrillic. Other scripts use marks as letters. */
 function folded(text) {
   const visible = text.replace(/\p{Cf}/gu, "").replace(/\s+/g, " ");
   return visible.normalize("NFD").toLowerCase().replace(ACCENTS, "").replaceAll("ς", "σ");

@@ -1,4 +1,4 @@
-/** Every view of the console, over TLS, on a cluster with many tenants, busy keys and held locks. */
+/** Every view of the console, over TLS, beside many tenants, busy keys and held locks. */
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
