@@ -215,7 +215,7 @@ describe.skipIf(browserPath === null)("the console after a lost response", () =>
     await ui.confirm("Cancel");
     await ui.shows("token", ".notice");
     expect(await tokensFor("elsewhere")).toEqual([id]);
-    await ui.shows(`may have created the token ${id}`, ".notice");
+    await ui.shows(`may have created the token ${String(id)}`, ".notice");
   });
 
   test("leaves no token if the dialog is cancelled after a lost response", async () => {
