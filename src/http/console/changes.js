@@ -5,7 +5,8 @@ import {
   decidingRevisions,
   foldRows,
   isBusy,
-  repeatedUpdates,
+  isRemoval,
+  repeatedChanges,
 } from "./change-rows.js";
 import { KeyLink, Pager, Status } from "./components.js";
 import { count, dateTime } from "./format.js";
@@ -27,6 +28,7 @@ const SPAN_GROWTH = 4;
 const COUNTED_MAX = 10_000;
 /** The row of a larger change has no `names`, and is never folded. */
 const NAMES_MAX = 20;
+const EXPIRED_NAMES_MAX = 1_000;
 /** The search starts no further span once it has read this many rows and renewals of locks. */
 const SEARCHED_MAX = 50_000;
 /** The search of a prefix reads this many changes of keys, to recognize the busy ones. */
@@ -59,7 +61,8 @@ async function readSpan(target, { tally, ...span }, signal) {
     const row = rows.at(-1);
     if (row.what !== what) row.what = "changed";
     if (!isNewRow) row.key = commonFolder(row.key, key);
-    row.names = row.keys < NAMES_MAX ? [...row.names, key] : null;
+    if (row.keys < (row.what === "expired" ? EXPIRED_NAMES_MAX : NAMES_MAX)) row.names.push(key);
+    else row.names = null;
     if (++row.keys === COUNTED_MAX) break;
   }
   if (rows.at(-1)?.keys !== COUNTED_MAX) return rows;
@@ -99,9 +102,9 @@ export async function readLastRemoval(key, { floor, until }, signal) {
   return (await readBackwards({ key }, search, signal)).rows[0] ?? null;
 }
 
-/** The list of a single key has each of its updates. */
+/** The list of a single key has each of its changes. */
 function repeatedIn(target, rows) {
-  return target.key === undefined ? repeatedUpdates(rows) : [];
+  return target.key === undefined ? repeatedChanges(rows) : [];
 }
 
 /** Leaves out the keys that were only edited often, as a mistake is likely among those. */
@@ -170,8 +173,8 @@ function ChangeList({ target }) {
       ${cutAt !== null && html`<p class="hint">${cutNote(target, cutAt)}</p>`}
       ${
         repeated.length > 0 &&
-        html`<h4>Repeated updates <small>Open a key to see each of its updates.</small></h4>
-          <${Rows} label="Repeated updates" rows=${repeated} size=${REPEATED_PAGE}
+        html`<h4>Repeated changes <small>Open a key to see each of its changes.</small></h4>
+          <${Rows} label="Repeated changes" rows=${repeated} size=${REPEATED_PAGE}
             target=${target} />`
       }
     </section>
@@ -186,8 +189,9 @@ function cutNote({ key }, revision) {
 
 /** Stays the same while a folded row takes in further changes, so that it keeps the focus. */
 function idOf(row) {
-  if (row.times !== undefined) return row.names.join();
-  return row.parts === undefined ? row.revision : `from ${row.parts.at(-1).revision}`;
+  if (row.times !== undefined) return `${row.parts ? "turnover" : "updates"} ${row.names}`;
+  if (row.parts === undefined) return `${row.revision} ${row.key}`;
+  return `from ${row.parts.at(-1).revision}`;
 }
 
 function Rows({ label, rows, size, target }) {
@@ -216,6 +220,9 @@ function targetsOf({ key, keys }, open) {
 }
 
 function summaryOf({ keys, what, times, parts }) {
+  if (times !== undefined && parts !== undefined) {
+    return `${keys > 1 ? "keys " : ""}created and removed repeatedly (${count(times)} changes)`;
+  }
   const subject = keys > 1 ? `${count(keys)}${keys === COUNTED_MAX ? " or more" : ""} keys ` : "";
   if (times !== undefined) return `${subject}${what} ${count(times)} times`;
   if (parts === undefined) return subject + what;
@@ -225,15 +232,16 @@ function summaryOf({ keys, what, times, parts }) {
 
 /** Keys that were removed can be seen, and compared, only in the state before that. */
 function RevisionLink({ row, target }) {
-  const { revision, what } = row.parts?.at(-1) ?? row;
-  const isRemoval = what === "deleted" || what === "expired";
-  const href = keysHash({ ...target, revision: isRemoval ? revision - 1 : revision });
-  return html`<a href=${href}>${isRemoval ? "before " : ""}revision ${revision}</a>`;
+  const first = row.parts?.at(-1) ?? row;
+  const { revision } = first;
+  const href = keysHash({ ...target, revision: isRemoval(first) ? revision - 1 : revision });
+  return html`<a href=${href}>${isRemoval(first) ? "before " : ""}revision ${revision}</a>`;
 }
 
 /** For several keys, `row.key` is the folder that has them all. */
 function Change({ row, target, onUnfold }) {
-  const { revision, key, keys, parts } = row;
+  const { revision, key, keys, parts, times } = row;
+  const isTurnover = parts !== undefined && times !== undefined;
   const targets = targetsOf(row, target);
   const undo = () =>
     parts ? askToUndoDeletes(parts, targets) : askToUndoChange(revision, targets);
@@ -246,8 +254,11 @@ function Change({ row, target, onUnfold }) {
         ${summaryOf(row)}
       </span>
       ${parts && html`<button type="button" onClick=${onUnfold}>Show each</button>`}
-      <${RevisionLink} row=${row} target=${target} />
-      <button type="button" onClick=${undo}>Undo from here</button>
+      ${
+        !isTurnover &&
+        html`<${RevisionLink} row=${row} target=${target} />
+          <button type="button" onClick=${undo}>Undo from here</button>`
+      }
     </li>
   `;
 }

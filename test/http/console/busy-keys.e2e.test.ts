@@ -1,6 +1,7 @@
 /** The views of keys beside heartbeats and a colleague's writes. The tests share one node. */
 import { describe, expect, test } from "vitest";
 import { browserPath } from "../../support/browser.ts";
+import { until } from "../../support/until.ts";
 import { keepWriting, rewrite } from "./busy-keys.ts";
 import type { ConsolePage } from "./console-page.ts";
 import { capture, sharedSite } from "./console-site.ts";
@@ -169,7 +170,7 @@ describe.skipIf(browserPath === null)("the console beside busy keys", () => {
     await ui.shows(/rate\s+updated/, ".changes");
     const quiet = ["rate updated", "rate created", "beat/ 60 keys created"];
     expect(await rows(ui)).toEqual(quiet);
-    expect((await rows(ui, "Repeated updates"))[0]).toBe("beat/100 updated 15 times");
+    expect((await rows(ui, "Repeated changes"))[0]).toBe("beat/100 updated 15 times");
     await capture(ui, "busy-changes");
 
     // The open page also folds the updates of a key that becomes busy.
@@ -179,6 +180,62 @@ describe.skipIf(browserPath === null)("the console beside busy keys", () => {
     await ui.click("Undo from here", ".changes li:has-text('rate'):has-text('updated')");
     await ui.confirm("Undo");
     expect((await read("fleet/rate")).value).toBe("good");
+  });
+
+  test("keeps mistakes in Recent changes beside keys that come and go", async () => {
+    await putAll(["web/rate", "web/sessions/admin-1"], "good");
+    await put("web/rate", "bad");
+    const sessions = Array.from({ length: 25 }, () => `sessions/${crypto.randomUUID()}`);
+    for (const session of sessions) {
+      const keys = [`web/${session}`, "web/leader"];
+      for (const key of [...keys, keys[0]]) await put(key, "v");
+      for (const key of keys) await remove(key);
+    }
+    await remove("web/sessions/admin-1");
+    const ui = await open("#/keys?prefix=web/");
+    await ui.shows(/admin-1\s+deleted/, ".changes");
+    // Nothing tells the first session from a key that was there before.
+    const quiet = (await rows(ui)).filter((row) => !row.includes(sessions[0]));
+    expect(quiet).toEqual(["sessions/admin-1 deleted", "rate updated", "2 keys created"]);
+    expect(await rows(ui, "Repeated changes")).toEqual([
+      "leader created and removed repeatedly (50 changes)",
+      "sessions/ keys created and removed repeatedly (73 changes)",
+    ]);
+    await capture(ui, "come-and-go");
+    await ui.click("Show each", ".changes li:has-text('leader')");
+    await ui.shows(/leader\s+deleted/, "[aria-label='Repeated changes']");
+  });
+
+  test("also folds short-lived keys that expire together", async () => {
+    await put("app/rate", "bad");
+    for (let round = 0; round < 12; round++) {
+      const keys = numbered(`app/sessions/${round}-`, round === 5 ? 25 : 4);
+      await Promise.all(keys.map((key) => put(key, "v", { ttl: 0.3 })));
+      await until("the sessions have expired", async () => (await count("app/sessions/")) === 0);
+    }
+    const ui = await open("#/keys?prefix=app/");
+    await ui.shows("Undo from here", ".changes");
+    expect(await rows(ui)).toEqual(["rate created"]);
+  });
+
+  test("deletes a registration whose owner rewrites it, but not its successor", async () => {
+    const lease = (await api("POST", "/v3/lease/grant", { TTL: 600 })).ID;
+    const key = `registry/${BigInt(lease).toString(16)}`;
+    const register = (value: string) =>
+      api("POST", "/v3/kv/put", { key: btoa(key), value: btoa(value), lease });
+    await register("load 1");
+    const ui = await open("#/leases");
+    await ui.click("Delete oldest key…");
+    await remove(key);
+    await register("load 2");
+    await ui.click("Delete", "dialog");
+    await ui.shows("it was not deleted", "dialog");
+    await ui.confirm("Cancel");
+    await ui.shows("load 2", "tr");
+    await ui.click("Delete oldest key…");
+    await register("load 3");
+    await ui.confirm("Delete");
+    expect(await count("registry/")).toBe(0);
   });
 
   test("says when Recent changes is cut, and not before", async () => {
