@@ -74,21 +74,27 @@ const RARE = [
 export type RareState = (typeof RARE)[number];
 
 /** Counts how often each rare state was reached. */
-export class RareStateCounter {
-  readonly counts = new Map<RareState, number>();
+export class RareStateCounter<State extends string = RareState> {
+  readonly counts = new Map<State, number>();
+  readonly #expected: readonly string[];
 
-  saw(what: RareState): void {
+  /** By default, it expects the states of the cluster's simulation. */
+  constructor(expected?: readonly State[]) {
+    this.#expected = expected ?? RARE;
+  }
+
+  saw(what: State): void {
     this.counts.set(what, (this.counts.get(what) ?? 0) + 1);
   }
 
   /** Adds the counts of another run. */
-  add(counts: Iterable<readonly [RareState, number]>): void {
+  add(counts: Iterable<readonly [State, number]>): void {
     for (const [what, count] of counts) {
       this.counts.set(what, (this.counts.get(what) ?? 0) + count);
     }
   }
 
-  get missing(): readonly RareState[] {
-    return RARE.filter((what) => !this.counts.has(what));
+  get missing(): readonly string[] {
+    return this.#expected.filter((what) => !this.counts.has(what as State));
   }
 }
