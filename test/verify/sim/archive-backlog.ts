@@ -43,6 +43,7 @@ export class BacklogRun extends ArchiveCluster {
     await this.pass(random.between(4_000, 8_000));
     this.inject(random.pick(FAULTS));
     await this.pass(FAULT_MS + 1_000);
+    assert(this.trueLagMs > FEW_INTERVALS * settings.partMs, "the fault has caused no backlog");
 
     location.faults.clear();
     if (random.chance(25))
@@ -58,10 +59,14 @@ export class BacklogRun extends ArchiveCluster {
     if (hasEarlierBackup && this.latestRevision < newest) await this.pass(BACKUP_MS);
     if (isStateSmall && isUnhindered && this.latestRevision < newest)
       this.#violate("newest", `revision ${newest} waits behind the backlog`);
+    if (this.archivedRevision < newest && this.latestRevision >= newest)
+      this.sometimes.saw("a backup protected the newest writes during a backlog");
 
     this.inject(random.pick(FAULTS));
     await this.pass(FAULT_MS);
     const hasCaughtUp = await this.catchUp(deadline - events.now);
+    if (hasCaughtUp && !isUnhindered)
+      this.sometimes.saw("a backlog ended while a member could not upload");
     // The guarantee needs a member that has both the backlog and access to the location.
     const isPossible = this.nodes.some(
       ({ id }) => !this.snapshotReceivers.has(id) && !location.faults.has(id),

@@ -1,6 +1,6 @@
 /** Three simulated nodes that archive to one location, and the faults that can strike them. */
 import { setImmediate as othersHaveRun } from "node:timers/promises";
-import { backupRankOf, tickMsOf } from "../../../src/backup/writing/archive-steps.ts";
+import { backupRankOf, NEEDS, tickMsOf } from "../../../src/backup/writing/archive-steps.ts";
 import { Archiver } from "../../../src/backup/writing/archiver.ts";
 import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
 import { NO_QUOTA } from "../../../src/core/kv/state.ts";
@@ -8,6 +8,7 @@ import { assert } from "../../../src/lib/assert.ts";
 import { put } from "../../core/kv/fixtures.ts";
 import { Prng } from "../../support/prng.ts";
 import { type Era, START, valueOf } from "./archive-disasters.ts";
+import { type ArchiveState, newArchiveCounter } from "./archive-rare-states.ts";
 import { SimLocation } from "./backup-location.ts";
 import { EventQueue } from "./events.ts";
 import { SimNetwork } from "./network.ts";
@@ -19,10 +20,19 @@ import { SimServices } from "./sim-service.ts";
 
 const IDS = ["n1", "n2", "n3"];
 const TARGET_FAULTS = ["down", "down", "unconfirmed", "slow", "late", "clogged", "hanging"];
+const RARE_BACKUPS: readonly (readonly [reason: string, state: ArchiveState])[] = [
+  [NEEDS.divergence, "a backup began because of a divergence"],
+  [NEEDS.gap, "a backup began because of a gap"],
+  [NEEDS.damage, "a backup began because of a damaged file"],
+  [NEEDS.backlog, "a backup began because of a backlog"],
+];
 
 export class ArchiveCluster {
   /** What has happened, for the report of a failure. */
   readonly lines: string[] = [];
+  /** What the archivers have logged, at any level. */
+  readonly messages: string[] = [];
+  readonly sometimes = newArchiveCounter();
   readonly events = new EventQueue();
   readonly random: Prng;
   readonly settings;
@@ -119,6 +129,7 @@ export class ArchiveCluster {
     check.onCorruption(() => {
       assert(node === this.diverged, "a correct state was reported as corrupt");
       this.trace(`${node.id} is quarantined`);
+      this.sometimes.saw("a diverged node was quarantined");
       life.node.retire();
     });
     let isTicking = false;
@@ -130,7 +141,7 @@ export class ArchiveCluster {
         archiver.validate();
       });
     };
-    const log = (line: string) => this.trace(`${node.id}: ${line}`);
+    const log = (line: string) => this.#log(node, line);
     const running = () => this.nodes.filter(({ isUp }) => isUp).map(({ id }) => id);
     const askPeers = async (field: keyof Archiver) => {
       await new Promise<void>((resolve) => clock.after(1, resolve));
@@ -177,6 +188,13 @@ export class ArchiveCluster {
     archiver.follow();
     const again = () => clock.after(tickMsOf(this.settings), () => (tickNow(), again()));
     again();
+  }
+
+  #log({ id }: SimNode, message: string): void {
+    this.trace(`${id}: ${message}`);
+    this.messages.push(message);
+    for (const [reason, state] of RARE_BACKUPS)
+      if (message.endsWith(reason)) this.sometimes.saw(state);
   }
 
   #wallClockOf({ id }: SimNode): number {

@@ -20,9 +20,11 @@ import { originOf } from "../../../src/server/bootstrap/origin-file.ts";
 import { key } from "../../core/kv/fixtures.ts";
 import type { Prng } from "../../support/prng.ts";
 import { heldBy } from "./archive-oracle.ts";
+import type { ArchiveState } from "./archive-rare-states.ts";
 import type { SimLocation } from "./backup-location.ts";
 import { SimDisk } from "./disk.ts";
 import type { EventQueue } from "./events.ts";
+import type { RareStateCounter } from "./rare-state-counter.ts";
 import type { SimNode } from "./sim-node.ts";
 
 export const START = Date.UTC(2026, 4, 4, 12);
@@ -54,10 +56,7 @@ export interface Victim {
   readonly random: Prng;
   readonly archivers: ReadonlyMap<string, Archiver>;
   readonly lines: readonly string[];
-  readonly result: Record<
-    "exact" | "refused" | "restores" | "rollbacks" | "stops" | "forks",
-    number
-  >;
+  readonly sometimes: RareStateCounter<ArchiveState>;
   inject(fault: string): void;
   run(ms: number, isWriting: boolean): Promise<void>;
   awaitHealthy(): Promise<void>;
@@ -71,6 +70,8 @@ export class Disasters {
   readonly #copies = [];
   /** Whether each restore so far has continued the latest cluster. */
   #isOneLine = true;
+  /** How many restores have met a fork. */
+  #forks = 0;
 
   constructor(victim: Victim) {
     this.#victim = victim;
@@ -99,6 +100,8 @@ export class Disasters {
       await victim.awaitHealthy();
       await this.#checkLatest();
     }
+    if ([...location.files.keys()].some((name) => name.endsWith("-fork.start")))
+      victim.sometimes.saw("a rolled-back cluster marked its generation as a fork");
     await this.#checkAll();
     for (let left = 3; left > 0; left--) victim.inject("file");
     await this.#checkAll();
@@ -176,7 +179,8 @@ export class Disasters {
         !isCalm || !isWritten || warning === undefined || held.some(({ to }) => to >= revision),
         `${id} has not archived its writes`,
       );
-      victim.result.stops++;
+      if (warning === undefined) victim.sometimes.saw("a node stopped without missing writes");
+      else victim.sometimes.saw("a stopping node warned of missing writes");
     }
   }
 
@@ -187,16 +191,16 @@ export class Disasters {
   }
 
   #rollBack(): void {
-    const { random, result, trace } = this.#victim;
+    const { random, sometimes, trace } = this.#victim;
     const { era, disks } = random.chance(70) ? this.#copies.at(-1) : random.pick(this.#copies);
     trace(`all disks are rolled back into the era that began at ${era.startedAt}`);
     this.#begin(era, disks);
     this.#isOneLine = false;
-    result.rollbacks++;
+    sometimes.saw("a cluster was rolled back");
   }
 
   async #restore(): Promise<void> {
-    const { random, nodes, eras, events, location, result, trace } = this.#victim;
+    const { random, nodes, eras, events, location, sometimes, trace } = this.#victim;
     let content = null;
     const last = this.#lastEra();
     const file = random.chance(25) && random.pick(await location.reader.list());
@@ -226,7 +230,8 @@ export class Disasters {
     trace(`revision ${content.store.revision} of ${content.file} is restored (kept: ${keeps})`);
     this.#isOneLine &&= content.timeline === undefined || this.#eraOf(content.file) === last;
     this.#begin({ cluster: `c${eras.length}`, origin: originOf(content, keeps) }, disks);
-    result.restores++;
+    if (content.timeline === undefined) sometimes.saw("a cluster was restored from a single file");
+    else sometimes.saw("a cluster was restored from the location");
   }
 
   /** The last era that has made a backup. */
@@ -241,7 +246,7 @@ export class Disasters {
     const { location, eras } = this.#victim;
     const era = this.#lastEra();
     const held = (await heldBy(location, eras.indexOf(era))).at(-1);
-    const { forks } = this.#victim.result;
+    const forks = this.#forks;
     const answer = await this.#ask(undefined, "latest");
     // Only the first member knows the origin, and it may have been down.
     const names = [...location.files.keys()];
@@ -250,7 +255,7 @@ export class Disasters {
     this.#isOneLine &&= eras.every(
       ({ cluster, origin }) => !origin || has(cluster, ".origin") || !has(cluster, ".backup"),
     );
-    assert(!this.#isOneLine || forks === this.#victim.result.forks, "a line of restores is a fork");
+    assert(!this.#isOneLine || forks === this.#forks, "a line of restores is a fork");
     // A rolled back cluster without a backup shows that the location's state is not the latest.
     const isUnfinished = eras
       .slice(eras.indexOf(era) + 1)
@@ -315,7 +320,7 @@ export class Disasters {
 
   /** Returns the restored state, or null after a refusal. Throws if it is not the requested one. */
   async #ask(name: string | undefined, to) {
-    const { location, result, trace } = this.#victim;
+    const { location, sometimes, trace } = this.#victim;
     const what = `a restore of ${name ?? "the location"} to ${JSON.stringify(to)}`;
     const options = { to };
     let answer = null;
@@ -328,7 +333,7 @@ export class Disasters {
       trace(`${what}: ${error.message}`);
       if (error instanceof AmbiguousArgumentError) return this.#followAdvice(error, to);
     }
-    result[answer === null ? "refused" : "exact"]++;
+    sometimes.saw(answer === null ? "a restore was refused" : "a restore was exact");
     if (answer === null) return null;
     const problem = await this.#problemOf(answer, name, to);
     assert(
@@ -340,7 +345,8 @@ export class Disasters {
 
   /** Runs the command for each side, and returns the state of the one that is marked as in use. */
   async #followAdvice({ ambiguity }: AmbiguousArgumentError, to) {
-    this.#victim.result.forks++;
+    this.#forks++;
+    this.#victim.sometimes.saw("a restore met a fork");
     let marked = null;
     for (const choice of ambiguity.choices) {
       const answer = await this.#ask(basename(choice.value), choice.to ?? to);
@@ -369,6 +375,7 @@ export class Disasters {
     if (value > time + TOLERANCE_MS) return "it was written later";
     // The restore warns that it is the end of the archive, which it must then be.
     if (earlyEnd !== null) {
+      this.#victim.sometimes.saw("a restore ended before the requested time");
       const held = await heldBy(this.#victim.location, this.#victim.eras.indexOf(era));
       const own = held.find((each) => each.name === basename(file));
       // A generation whose start is lost counts as another timeline, which has the later writes.

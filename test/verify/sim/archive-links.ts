@@ -57,6 +57,8 @@ export class LinksRun extends BacklogRun {
     const { partMs } = this.settings;
     for (let left = intervals; left > 0; left--) {
       await this.pass(partMs);
+      if (this.#holders > 1)
+        this.sometimes.saw("a member took over from one that was still uploading");
       const archivedMs = partMs * BANDWIDTH_SHARE * this.#bestSpeed();
       this.#idealLagMs = Math.max(0, this.#idealLagMs + partMs - archivedMs);
       assert(
@@ -65,6 +67,12 @@ export class LinksRun extends BacklogRun {
       );
       assert(this.violations.size === 0, [...this.violations.values()].join("; "));
     }
+  }
+
+  /** The number of running members that hold a claim. */
+  get #holders(): number {
+    const running = this.nodes.filter(({ isUp }) => isUp);
+    return running.filter(({ id }) => this.archivers.get(id).uploadClaim?.isHeld).length;
   }
 
   /** A member cannot know at once that its link has improved, so only a lasting speed counts. */

@@ -5,7 +5,11 @@
 import { on } from "node:events";
 import { parseArgs } from "node:util";
 import { Worker } from "node:worker_threads";
+import { newArchiveCounter } from "./archive-rare-states.ts";
 import type { SeedReport } from "./archive-thread.ts";
+
+/** A run with at least this many seeds must reach every rare state. */
+const LONG_SEEDS = 100;
 
 const { values } = parseArgs({
   options: {
@@ -15,12 +19,11 @@ const { values } = parseArgs({
   },
 });
 const seeds = Array.from({ length: Number(values.seeds) }, (_, at) => Number(values.from) + at);
-const totals = { seeds: 0, exact: 0, refused: 0, restores: 0, rollbacks: 0, stops: 0, forks: 0 };
+const sometimes = newArchiveCounter();
 const failed: number[] = [];
 
-function record({ seed, counts, failures }: SeedReport): void {
-  totals.seeds++;
-  for (const [name, count] of Object.entries(counts)) totals[name] += count;
+function record({ seed, rare, failures }: SeedReport): void {
+  sometimes.add(rare);
   if (failures.length > 0) failed.push(seed);
   for (const { error, lines } of failures) {
     if (seeds.length === 1) console.log(`${lines.join("\n")}\n\n${error.stack}`);
@@ -41,12 +44,15 @@ async function runShare(remaining: number[]): Promise<void> {
       }
       if (remaining.length > 0) throw new Error("the run has stalled");
     } catch (error) {
-      record({ seed: remaining.shift(), counts: {}, failures: [{ error, lines: [] }] });
+      record({ seed: remaining.shift(), rare: [], failures: [{ error, lines: [] }] });
     }
   }
 }
 
 const shares = Map.groupBy(seeds, (seed) => seed % Number(values.jobs));
 await Promise.all([...shares.values()].map(runShare));
-console.log(JSON.stringify({ ...totals, failed: failed.sort((one, other) => one - other) }));
-if (failed.length > 0) process.exitCode = 1;
+const { counts, missing } = sometimes;
+const result = { seeds: seeds.length, sometimes: Object.fromEntries(counts), missing };
+console.log(JSON.stringify({ ...result, failed: failed.sort((one, other) => one - other) }));
+const isComplete = missing.length === 0 || seeds.length < LONG_SEEDS;
+if (failed.length > 0 || !isComplete) process.exitCode = 1;

@@ -5,6 +5,7 @@
  * restorable in bounded time. Then the cluster is lost several times: see archive-disasters.ts.
  * A separate run checks that bursts leave no gap while the location works.
  */
+import { memoryBetween } from "../../../src/backup/writing/archive-queue.ts";
 import { surveyMsOf } from "../../../src/backup/writing/archive-steps.ts";
 import { listTimelines } from "../../../src/backup/layout/timelines.ts";
 import { replay } from "../../../src/backup/reading/replay-line.ts";
@@ -20,29 +21,11 @@ const REPAIR_MS = 30_000;
 const FAULTS = ["crash", "crash", "partition", "clock", "clock", "target", "file", "diverge"];
 const BURST_FAULTS = ["none", "crash", "partition", "outage"];
 
-/** How many requests gave a state or were refused, and how the cluster came back. */
-export interface ArchiveResult {
-  exact: number;
-  refused: number;
-  restores: number;
-  rollbacks: number;
-  stops: number;
-  forks: number;
-}
-
 export class ArchiveRun extends ArchiveCluster {
-  readonly #result: ArchiveResult = {
-    exact: 0,
-    refused: 0,
-    restores: 0,
-    rollbacks: 0,
-    stops: 0,
-    forks: 0,
-  };
   #isWriting = true;
 
   /** Rejects if a property is violated. */
-  async run(): Promise<ArchiveResult> {
+  async run(): Promise<void> {
     for (const node of this.nodes) node.start();
     this.#writeRepeatedly();
     // A clock that is behind from the very start cannot be told from an outage.
@@ -67,7 +50,7 @@ export class ArchiveRun extends ArchiveCluster {
       location: this.location,
       events: this.events,
       random: this.random,
-      result: this.#result,
+      sometimes: this.sometimes,
       archivers: this.archivers,
       lines: this.lines,
       inject: (fault) => this.inject(fault),
@@ -79,7 +62,6 @@ export class ArchiveRun extends ArchiveCluster {
       awaitHealthy: () => this.#awaitHealthy(async () => true),
       trace: (line) => this.trace(line),
     }).run();
-    return this.#result;
   }
 
   /** Writes many times what a queue holds. Rejects unless the archive gets every revision. */
@@ -95,6 +77,7 @@ export class ArchiveRun extends ArchiveCluster {
         if (step === faultAt) this.inject(random.pick(BURST_FAULTS));
         for (let left = random.between(1, 30); left > 0; left--) this.write();
         await this.runFor(random.between(1, 30));
+        if (this.#hasFullQueue) this.sometimes.saw("a burst exceeded the memory of a queue");
       }
       await this.runFor(3_000);
       await this.#awaitRestorable();
@@ -103,6 +86,17 @@ export class ArchiveRun extends ArchiveCluster {
     assert(to === this.truth.size + 1, `a burst has left a gap after revision ${to}`);
     for (let left = 5; left > 0; left--)
       await this.#checkRestore({ revision: random.between(1, to) });
+  }
+
+  /** Whether a node's unarchived entries exceed its queue's memory, even without their data. */
+  get #hasFullQueue(): boolean {
+    return this.nodes.some(({ id, isUp, life }) => {
+      const archived = isUp ? this.archivers.get(id).archivedIndex : null;
+      if (archived === null) return false;
+      const { applied } = life.raft.core.log;
+      const bytes = memoryBetween({ index: archived, offset: 0 }, { index: applied, offset: 0 });
+      return bytes > this.settings.queueBytesMax;
+    });
   }
 
   #writeRepeatedly(): void {
@@ -167,6 +161,8 @@ export class ArchiveRun extends ArchiveCluster {
       .filter((name) => !unplaced.some((backup) => backup.name === name));
     assert(left.length === 0, () => `old files are not pruned: ${left.join(", ")}`);
     assert((await this.#checkRestore("latest")) === this.truth.size + 1, "too much is pruned");
+    if (files.some((name) => name.endsWith(".backup") && !this.location.files.has(name)))
+      this.sometimes.saw("old files were pruned");
   }
 
   /** Returns the restored revision, or null after a refusal. */
@@ -184,7 +180,7 @@ export class ArchiveRun extends ArchiveCluster {
     if (!replayed) {
       const isHeld = to === "latest" ? held.at(-1)?.isBeforeHole === false : holder !== undefined;
       assert(!isHeld, `a restore to ${JSON.stringify(to)} is refused, but the location has it`);
-      this.#result.refused++;
+      this.sometimes.saw("a restore was refused");
       return null;
     }
     const { revision, liveKeys, digest, commands } = replayed.store;
@@ -204,7 +200,7 @@ export class ArchiveRun extends ArchiveCluster {
       const isCurrent = (next?.appliedAt ?? time) >= time - TOLERANCE_MS;
       assert(isCurrent || replayed.earlyEnd !== null, `${what}, which was outdated`);
     }
-    this.#result.exact++;
+    this.sometimes.saw("a restore was exact");
     return replayed.earlyEnd === null ? revision : null;
   }
 }

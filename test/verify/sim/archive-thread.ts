@@ -3,11 +3,12 @@ import { parentPort, workerData } from "node:worker_threads";
 import { BacklogRun } from "./archive-backlog.ts";
 import type { ArchiveCluster } from "./archive-cluster.ts";
 import { LinksRun } from "./archive-links.ts";
-import { type ArchiveResult, ArchiveRun } from "./archive-run.ts";
+import type { ArchiveState } from "./archive-rare-states.ts";
+import { ArchiveRun } from "./archive-run.ts";
 
 export interface SeedReport {
   readonly seed: number;
-  readonly counts: Partial<ArchiveResult>;
+  readonly rare: readonly (readonly [ArchiveState, number])[];
   readonly failures: readonly { readonly error: Error; readonly lines: readonly string[] }[];
 }
 
@@ -15,7 +16,6 @@ async function runSeed(seed: number): Promise<SeedReport> {
   const failures = [];
   const noteFailureOf = (run: ArchiveCluster) => (error: Error) => {
     failures.push({ error, lines: run.lines });
-    return {};
   };
   const bursts = new ArchiveRun(String(seed));
   await bursts.runBursts().catch(noteFailureOf(bursts));
@@ -24,8 +24,9 @@ async function runSeed(seed: number): Promise<SeedReport> {
   const links = new LinksRun(String(seed));
   await links.run().catch(noteFailureOf(links));
   const faults = new ArchiveRun(String(seed));
-  const counts = await faults.run().catch(noteFailureOf(faults));
-  return { seed, counts, failures };
+  await faults.run().catch(noteFailureOf(faults));
+  const rare = [bursts, backlog, links, faults].flatMap(({ sometimes }) => [...sometimes.counts]);
+  return { seed, rare, failures };
 }
 
 for (const seed of workerData as readonly number[]) parentPort.postMessage(await runSeed(seed));

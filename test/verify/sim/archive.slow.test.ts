@@ -6,7 +6,9 @@ import { ArchiveRun } from "./archive-run.ts";
 const SEEDS = Array.from({ length: sized(3, 30) }, (_, at) => String(at + 1));
 
 test.for(SEEDS)("restores are complete, and the archive heals (seed %s)", async (seed) => {
-  expect((await new ArchiveRun(seed).run()).exact).toBeGreaterThan(0);
+  const run = new ArchiveRun(seed);
+  await run.run();
+  expect(run.sometimes.counts.get("a restore was exact")).toBeGreaterThan(0);
 });
 
 test.for(SEEDS)("bursts leave no gap (seed %s)", async (seed) => {
