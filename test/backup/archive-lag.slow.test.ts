@@ -37,12 +37,13 @@ test.for(["down", "hanging"])(
   async (fault) => {
     const run = await archiveHistory();
     const failedAt = run.events.now;
+    run.messages.length = 0;
     run.failAll(fault);
     for (const node of run.nodes) {
       const lags = await restart(run, [node]);
       expect(Math.max(...lags)).toBeLessThan(run.events.now - failedAt + INTERVAL_MS);
     }
-    expect(run.lines.join()).not.toContain("upper bound");
+    expect(run.messages.filter((line) => !line.includes("the target is down"))).toEqual([]);
   },
 );
 

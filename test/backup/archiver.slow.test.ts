@@ -129,7 +129,7 @@ test("a stopping node archives its whole backlog, and begins a backup beside it"
   await flushed;
   await cluster.expectRestorable(cluster.last - 1);
   expect(cluster.lines.join()).toContain("may not catch up");
-  expect(cluster.lines.join()).not.toContain("may be missing");
+  expect(cluster.warnings()).toEqual([]);
 });
 
 test.for(["refused", "hanging"])(
@@ -232,8 +232,7 @@ describe("a stopping node", () => {
     cluster.ranks.set("n1", 1e9);
     const flush = (ms = 60_000, drained = Promise.resolve()) =>
       cluster.archivers.get("n1").flush(drained, ms);
-    const warnings = () => cluster.lines.filter((line) => line.includes("may be missing"));
-    return { ...cluster, flush, warnings };
+    return { ...cluster, flush };
   }
 
   test("archives out of turn, also the writes that end during the stop", async () => {
@@ -318,7 +317,7 @@ describe("a stopping node", () => {
     cluster.faults.clear();
     await flushed;
     await cluster.expectRestorable(last);
-    expect(cluster.warnings()).toEqual([]);
+    expect(cluster.warnings()).toEqual(["making a full backup, because the log archive has a gap"]);
   });
 });
 
@@ -332,7 +331,7 @@ test("a running node warns of a fork, but not of the cluster that it has replace
   const restored = await start(["n1"], { folder, settings, source });
   const last = await restored.writeArchived(5);
   expect((await readStore(folder, "latest")).revision).toBe(last);
-  expect(restored.lines.filter(isForkWarning)).toEqual([]);
+  expect(restored.warnings()).toEqual([]);
 
   await old.writeArchived();
   await until("both warn", () => [old, restored].every(({ lines }) => lines.some(isForkWarning)));
@@ -456,14 +455,16 @@ test("a node with more recipients does not take the parts of another for truncat
   const cluster = await start(["n1", "n2"], {
     settings: { surveyMs: 100 },
     recipientOf: (id) => (id === "n1" ? first : [first, second]),
+    // If both began a backup in the same second, the file would briefly not match its seal.
+    ranks: new Map(Object.entries({ n1: 0, n2: null })),
   });
-  cluster.ranks.set("n2", null);
-  await until("n1 has a backup of its own", () => cluster.lags()[0] === 0);
   await cluster.write();
   await until("there is a part", async () => (await cluster.listing()).parts.length > 0);
   await sleep(500);
   expect(cluster.lines.join()).toContain("another --backup-recipient");
-  expect(cluster.lines.join()).not.toContain("truncated");
+  // If n1 is slow, n2 also warns that no other member makes backups.
+  const expected = /another --backup-recipient|no other member is making backups/;
+  expect(cluster.warnings().filter((line) => !expected.test(line))).toEqual([]);
 });
 
 test("when a node with a new recipient takes over, that key alone restores", async () => {

@@ -14,12 +14,15 @@ import { startArchiver } from "./scheduled-node.ts";
 import { until } from "../support/until.ts";
 import { nodeClock } from "../../src/lib/clock.nodejs.ts";
 
+const REFUSAL = "the target is down";
+
 export async function start(
   names: readonly string[],
   {
     folder = temporaryFolder(),
     settings = {},
     recipientOf = () => null,
+    ranks = new Map(names.map((name, at) => [name, at])),
     source: overrides = {},
     ...options
   }: LabOptions = {},
@@ -35,10 +38,10 @@ export async function start(
   onTestFinished(stop);
   /** What happens to the calls of each node to the target. */
   const faults = new Map<string, "refused" | "unconfirmed" | "hanging">();
-  const ranks = new Map(names.map((name, at) => [name, at]));
   /** The state digest right after each revision, on the node that applied it first. */
   const digests = new Map<number, string>();
   const lines: string[] = [];
+  const warnings: string[] = [];
   const [archivers, starters, stops] = [new Map(), new Map(), new Map()];
   const divergences = new Map<string, number>();
   await lab.leader();
@@ -49,8 +52,7 @@ export async function start(
       const real = target[method].bind(target);
       target[method] = async (...args) => {
         while (faults.get(id) === "hanging" && !jobs.signal.aborted) await sleep(5);
-        if (faults.get(id) === "refused" || jobs.signal.aborted)
-          throw new Error("the target is down");
+        if (faults.get(id) === "refused" || jobs.signal.aborted) throw new Error(REFUSAL);
         const call = real(...args);
         pending.add(call);
         const result = await call;
@@ -77,7 +79,10 @@ export async function start(
       jobs.onStop(() => own.stop());
       stops.get(id)?.stop();
       stops.set(id, own);
-      archivers.set(id, startArchiver({ source, target: used, settings, jobs: own, lines }));
+      archivers.set(
+        id,
+        startArchiver({ source, target: used, settings, jobs: own, lines, warnings }),
+      );
     });
     starters.get(id)();
   }
@@ -118,6 +123,8 @@ export async function start(
     faults,
     ranks,
     lines,
+    /** All warnings, except those that repeat the error of a `refused` call. */
+    warnings: () => warnings.filter((line) => !line.includes(REFUSAL)),
     lags,
     archived,
     write,

@@ -84,9 +84,10 @@ test("a member that lacks the backlog waits for the slow parts of a peer", async
   run.location.bytesPerMs = 5;
   run.location.faults.clear();
   await run.pass(6_000);
+  run.messages.length = 0;
   node.start();
   await expectCatchUp(run, 60_000);
-  expect(run.lines.join()).not.toContain("has a gap");
+  expect(run.messages).toEqual([]);
 });
 
 test("a member that has begun a generation repeats its failed backup out of turn", async () => {

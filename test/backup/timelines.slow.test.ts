@@ -258,9 +258,11 @@ describe("a running node's advice at a fork", () => {
   test("does not retire its own cluster after a rollback", async () => {
     const a = firstCluster();
     await a.rollBack(2, { at: 100, record: "fork" });
-    const advice = await adviceOf(a.folder, "aa");
-    expect(advice).not.toContain("move");
-    expect(advice).toContain("before a rollback");
+    expect(await adviceOf(a.folder, "aa")).toBe(
+      `${a.folder} has a fork, so a restore needs the name of a backup to select this cluster. ` +
+        "The other side is cluster aa (last full backup: 2026-05-04T12:00:00Z). " +
+        "It is from before a rollback, and ends when its backups are pruned",
+    );
   });
 });
 
