@@ -31,6 +31,7 @@ export const START = Date.UTC(2026, 4, 4, 12);
 /** A logged clock may drift by 10 ms, and is rounded. */
 export const TOLERANCE_MS = 12;
 const STOP_MS = 8_000;
+const LAST_FAULTS_MAX = 4;
 const LAST_FAULTS = ["crash", "crash", "partition", "target", "target", "target"];
 
 /** The life of a cluster between two disasters. */
@@ -122,7 +123,7 @@ export class Disasters {
   async #strike(): Promise<void> {
     const victim = this.#victim;
     const { random, nodes, location } = victim;
-    const faults = random.below(5);
+    const faults = random.below(LAST_FAULTS_MAX + 1);
     const targetFault = random.pick([null, "slow", "clogged", "clogged"]);
     await victim.run(random.between(0, 1_000), true);
     for (const { id } of targetFault === null ? [] : nodes) location.faults.set(id, targetFault);
@@ -130,7 +131,11 @@ export class Disasters {
       victim.inject(random.pick(LAST_FAULTS));
       await victim.run(random.between(0, 2_500), true);
     }
-    if (random.chance(40)) await this.#stop(faults === 0 && targetFault !== "clogged");
+    if (random.chance(40)) {
+      // The other faults of the location end too soon to make a stopping node give up.
+      if (faults === LAST_FAULTS_MAX) for (const { id } of nodes) location.faults.set(id, "down");
+      await this.#stop(faults === 0 && targetFault !== "clogged");
+    }
     victim.trace("all nodes are lost");
     for (const node of nodes) if (node.isRunning) node.stop("power");
     location.faults.clear();
