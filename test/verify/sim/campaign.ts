@@ -1,7 +1,7 @@
 /** Runs many seeds on worker threads for a fixed time, and returns totals or the first failure. */
 import { Worker } from "node:worker_threads";
 import type { Failure } from "./run.ts";
-import { type RareState, RareStateCounter } from "./rare-state-counter.ts";
+import { type RareState, RareStateCounter, rareStatesOf } from "./rare-state-counter.ts";
 
 export interface CampaignOptions {
   readonly jobs: number;
@@ -62,7 +62,7 @@ export const NO_TOTALS: Totals = {
 /** Ends at the first failure. */
 export async function runCampaign(options: CampaignOptions): Promise<CampaignResult> {
   const { jobs, seconds, base, from, seeds, onProgress } = options;
-  const sometimes = new RareStateCounter();
+  const sometimes = new RareStateCounter(rareStatesOf(base));
   let totals = NO_TOTALS;
   let failure: Failure | null = null;
   const workers = Array.from({ length: jobs }, (_, at) => {

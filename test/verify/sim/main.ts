@@ -86,8 +86,7 @@ async function campaign(): Promise<void> {
     onProgress,
   });
   if (failure !== null) return printFailure(failure);
-  const { counts } = sometimes;
-  const missing = sometimes.missing(values.base);
+  const { missing, counts } = sometimes;
   const isLong = isMode(values.base) ? totals.seeds >= MANY_SEEDS : seconds >= LONG_SECONDS;
   if (isLong && missing.length > 0) process.exitCode = 1;
   if (process.stdout.isTTY) {

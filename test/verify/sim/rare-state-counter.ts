@@ -104,24 +104,33 @@ export function isMode(base: string): base is Mode {
   return base in RARE_IN_MODE;
 }
 
-/** Counts how often each rare state was reached. */
-export class RareStateCounter {
-  readonly counts = new Map<RareState, number>();
+/** The states that a campaign must reach, by the prefix of its seeds. */
+export function rareStatesOf(base: string): readonly RareState[] {
+  return isMode(base) ? RARE_IN_MODE[base] : RARE;
+}
 
-  saw(what: RareState): void {
+/** Counts how often each rare state was reached. */
+export class RareStateCounter<State extends string = RareState> {
+  readonly counts = new Map<State, number>();
+  readonly #expected: readonly string[];
+
+  /** By default, it expects the states of the cluster's simulation. */
+  constructor(expected?: readonly State[]) {
+    this.#expected = expected ?? RARE;
+  }
+
+  saw(what: State): void {
     this.counts.set(what, (this.counts.get(what) ?? 0) + 1);
   }
 
   /** Adds the counts of another run. */
-  add(counts: Iterable<readonly [RareState, number]>): void {
+  add(counts: Iterable<readonly [State, number]>): void {
     for (const [what, count] of counts) {
       this.counts.set(what, (this.counts.get(what) ?? 0) + count);
     }
   }
 
-  /** The states that the seeds with this prefix must reach, but have not reached. */
-  missing(base: string): readonly RareState[] {
-    const wanted = isMode(base) ? RARE_IN_MODE[base] : RARE;
-    return wanted.filter((what) => !this.counts.has(what));
+  get missing(): readonly string[] {
+    return this.#expected.filter((what) => !this.counts.has(what as State));
   }
 }
