@@ -39,11 +39,14 @@ async function* existingMatches({ text, revision, onScanned }, scopes, signal) {
 
 /** The combining accents of Latin, Greek and Cyrillic. Other scripts use their marks as letters. */
 const ACCENTS = /[\u0300-\u036f]/g;
+/** Unicode does not decompose the letters with a stroke. */
+const WITHOUT_STROKE = { đ: "d", ħ: "h", ł: "l", ø: "o" };
 
 /** Removes the differences that a user cannot see or type, such as case, spaces and accents. */
 function folded(text) {
   const visible = text.replace(/\p{Cf}/gu, "").replace(/\s+/g, " ");
-  return visible.normalize("NFD").toLowerCase().replace(ACCENTS, "").replaceAll("ς", "σ");
+  const plain = visible.normalize("NFD").toLowerCase().replace(ACCENTS, "").replaceAll("ς", "σ");
+  return plain.replace(/[đħłø]/g, (letter) => WITHOUT_STROKE[letter]);
 }
 
 /** The text can be the name as it is stored, or as the console shows it, with `\xNN`. */

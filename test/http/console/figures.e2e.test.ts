@@ -40,11 +40,12 @@ describe.skipIf(browserPath === null)("the console", () => {
   });
 
   test("ignores accents anywhere in a name or in the search, and marks the match", async () => {
-    for (const key of ["Café Zürich", "plain/resume", "किताब", "कताब"]) await put(key);
+    for (const key of ["Café Zürich", "Łódź", "plain/resume", "किताब", "कताब"]) await put(key);
     const ui = await open("#/keys");
     for (const [text, marked] of [
       ["zurich", "Zürich"],
       ["cafe z", "Café Z"],
+      ["lodz", "Łódź"],
       ["résumé", "resume"],
       // The vowel signs of other scripts are not accents.
       ["किता", "किता"],
