@@ -38,7 +38,8 @@ import {
   initialConfiguration,
 } from "../../src/core/raft/membership.ts";
 import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/core/raft/types.ts";
-import { encodeBatch, readBatch } from "../../src/core/storage/batch.ts";
+import { readBatch } from "../../src/core/storage/batch.ts";
+import { encodeBatch } from "../core/storage/encode-batch.ts";
 import type { Disk } from "../../src/core/storage/disk.ts";
 import { openStorage } from "../../src/core/storage/open.ts";
 import { SnapshotScanner } from "../../src/core/storage/snapshot-format.ts";

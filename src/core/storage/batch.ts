@@ -136,15 +136,6 @@ const ALLOWS_FILLER = 8;
 /** Pooled, because V8 must move a small standalone array off its heap before creating a view. */
 const pool = new BytePool();
 
-/** Encodes a batch in one step. */
-export function encodeBatch(batch: Batch, location: BatchLocation): EncodedBatch {
-  const slices = encodeBatchInSlices(batch, location);
-  for (;;) {
-    const step = slices.next();
-    if (step.done === true) return step.value;
-  }
-}
-
 /** Yields between slices of the entries. A batch of the usual size is a single slice. */
 export function* encodeBatchInSlices(
   batch: Batch,

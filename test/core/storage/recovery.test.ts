@@ -1,6 +1,7 @@
 /** Logs that recovery rejects despite valid checksums, because only a bug can have written them. */
 import { expect, test } from "vitest";
-import { type Batch, encodeBatch } from "../../../src/core/storage/batch.ts";
+import type { Batch } from "../../../src/core/storage/batch.ts";
+import { encodeBatch } from "./encode-batch.ts";
 import { COVERED_ENTRIES_MAX } from "../../../src/core/storage/open.ts";
 import { recoverLog } from "../../../src/core/storage/recovery.ts";
 import {

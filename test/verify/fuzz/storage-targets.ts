@@ -21,7 +21,8 @@ import type {
   SnapshotMeta,
   Term,
 } from "../../../src/core/raft/types.ts";
-import { type Batch, encodeBatch, readBatch } from "../../../src/core/storage/batch.ts";
+import { type Batch, readBatch } from "../../../src/core/storage/batch.ts";
+import { encodeBatch } from "../../core/storage/encode-batch.ts";
 import { SnapshotEncoder, SnapshotScanner } from "../../../src/core/storage/snapshot-format.ts";
 import { allAt } from "../../core/kv/fixtures.ts";
 import { SimDisk } from "../sim/disk.ts";
