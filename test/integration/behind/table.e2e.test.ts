@@ -1,7 +1,7 @@
 /**
  * While a majority commits, each watch and each waiter on any running member gets an acknowledged
  * change, or a retryable error. Only etcd's calls that require no leader may wait without one.
- * test/service/lag/lag-monitor.test.ts checks the time that this takes, on a simulated clock.
+ * test/service/lag/lag-monitor.slow.test.ts checks the time that this takes, on a simulated clock.
  */
 import { beforeAll, describe, test, vi } from "vitest";
 import { sampled } from "../../support/sized.ts";

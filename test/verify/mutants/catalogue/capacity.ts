@@ -69,7 +69,7 @@ export const capacity: readonly Mutation[] = [
         to: "Promise.resolve().then(decide);",
       },
     ],
-    tests: ["test/service/writes.slow.test.ts"],
+    tests: ["test/service/writes.test.ts"],
   },
   {
     id: "Q1-history-does-not-give-way",

@@ -7,7 +7,7 @@ const follower = "src/core/raft/follower.ts";
 const leader = "src/core/raft/leader.ts";
 const raft = "src/core/raft/raft.ts";
 const identity = "src/net/peer/wire/identity.ts";
-const early = ["test/verify/sim/early-election.test.ts"];
+const early = ["test/verify/sim/early-election.slow.test.ts"];
 
 export const elections: readonly Mutation[] = [
   {

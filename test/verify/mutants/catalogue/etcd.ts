@@ -110,7 +110,7 @@ export const etcd: readonly Mutation[] = [
     id: "B8-snapshot-is-read-after-the-end",
     breaks: "An etcd client that cancels a snapshot crashes the node.",
     edits: [{ file: "src/service/backups.ts", from: "if (!isOpen) throw cancelled();", to: "" }],
-    tests: ["test/etcd/api/snapshot.test.ts"],
+    tests: ["test/etcd/api/snapshot.slow.test.ts"],
   },
   {
     id: "B8-gateway-body-counts-once",
@@ -122,7 +122,7 @@ export const etcd: readonly Mutation[] = [
         to: "",
       },
     ],
-    tests: ["test/etcd/api/rate-limit.test.ts"],
+    tests: ["test/etcd/api/rate-limit.slow.test.ts"],
   },
   {
     id: "B8-gateway-begins-every-message",

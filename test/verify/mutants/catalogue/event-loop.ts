@@ -3,7 +3,7 @@ import type { Mutation } from "../mutation.ts";
 
 const tests = [
   "test/http/large-payloads.test.ts",
-  "test/server/process/event-loop-monitor.test.ts",
+  "test/server/process/event-loop-monitor.slow.test.ts",
 ];
 
 export const eventLoop: readonly Mutation[] = [
@@ -89,13 +89,13 @@ export const eventLoop: readonly Mutation[] = [
         to: "setTimeout(again, CHECK_INTERVAL_MS).unref();\n  };",
       },
     ],
-    tests: ["test/server/process/event-loop-monitor.test.ts"],
+    tests: ["test/server/process/event-loop-monitor.slow.test.ts"],
   },
   {
     id: "T2-busy-is-held",
     breaks: "A busy node reports a blocked event loop, although its timers ran on time.",
     edits: [{ file: "src/server/process/work-profiler.ts", from: "this.#ms = 0;", to: "" }],
-    tests: ["test/server/process/event-loop-monitor.test.ts"],
+    tests: ["test/server/process/event-loop-monitor.slow.test.ts"],
   },
   {
     id: "T1-watch-slices-stay-small",

@@ -34,7 +34,7 @@ export const leadership: readonly Mutation[] = [
         to: "const tryMs = 1_000;",
       },
     ],
-    tests: ["test/service/reads.slow.test.ts"],
+    tests: ["test/service/reads.test.ts"],
   },
   {
     id: "R10-lease-over-a-sleep",

@@ -2,7 +2,7 @@
 import type { Mutation } from "../mutation.ts";
 
 const newest = "src/core/kv/mvcc/key-index.ts";
-const tests = ["test/core/kv/full-model.test.ts", "test/core/kv/mvcc/deleted-range.test.ts"];
+const tests = ["test/core/kv/full-model.test.ts", "test/core/kv/mvcc/deleted-range.slow.test.ts"];
 
 export const ranges: readonly Mutation[] = [
   {

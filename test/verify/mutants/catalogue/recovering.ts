@@ -292,7 +292,7 @@ export const recoveringNodes: readonly Mutation[] = [
         to: "const member = { id, peerUrl, incarnation, epoch: asIndex(0), isJoining: false };",
       },
     ],
-    tests: ["test/server/offline/recover.test.ts", "test/integration/backup.full.test.ts"],
+    tests: ["test/server/offline/recover.slow.test.ts", "test/integration/backup.full.test.ts"],
   },
   {
     id: "M12-alone-by-the-same-name",

@@ -56,7 +56,7 @@ export const unauthenticatedPeers: readonly Mutation[] = [
     id: "E15-forged-term-stays",
     breaks: "`quorate recover` keeps a forged term that cannot be incremented.",
     edits: [{ file: recover, from: "< FORGED_THRESHOLD) return saved;", to: "> 0) return saved;" }],
-    tests: ["test/server/offline/recover.test.ts"],
+    tests: ["test/server/offline/recover.slow.test.ts"],
   },
   {
     id: "E15-any-certificate-speaks-for-a-node",

@@ -69,13 +69,13 @@ export const undo: readonly Mutation[] = [
     edits: [
       { file: "src/core/kv/prefix-growth.ts", from: "at = scope.next;", to: "at = total.next;" },
     ],
-    tests: ["test/core/kv/usage-model.test.ts"],
+    tests: ["test/core/kv/usage-model.slow.test.ts"],
   },
   {
     id: "N7-undo-overwrites-later-value",
     breaks: "The undo of one change also restores a key that has changed since.",
     edits: [{ file: steps, from: " && !isSameState(left, now))", to: " && left === undefined)" }],
-    tests: ["test/client/undo-change.test.ts"],
+    tests: ["test/client/undo-change.slow.test.ts"],
   },
   {
     id: "N7-undo-touches-other-keys",
@@ -83,6 +83,6 @@ export const undo: readonly Mutation[] = [
     edits: [
       { file: steps, from: "    if (!isChangedBy(revision, old, left)) continue;\n", to: "" },
     ],
-    tests: ["test/client/undo-change.test.ts"],
+    tests: ["test/client/undo-change.slow.test.ts"],
   },
 ];

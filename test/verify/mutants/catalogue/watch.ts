@@ -4,7 +4,7 @@ import type { Mutation } from "../mutation.ts";
 const live = "src/core/watch/live.ts";
 const measures = "src/service/lag/lag-measures.ts";
 
-const lagTests = ["test/service/lag/lag-monitor.test.ts"];
+const lagTests = ["test/service/lag/lag-monitor.slow.test.ts"];
 const tests = ["test/core/watch"];
 
 export const watch: readonly Mutation[] = [
