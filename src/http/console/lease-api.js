@@ -143,8 +143,9 @@ async function findEtcdLockKeys(scopes, signal) {
 }
 
 /**
- * Reads all locks and elections of etcd's clients. The oldest key below a name is its holder. The
- * keys of a lock have no value. An election cannot be told from the registrations of a service.
+ * Reads the locks, elections and service registrations of etcd's clients. The `holder` of each is
+ * its oldest key. `isLock` is true if all its keys have empty values. Elections and service
+ * registrations use the same key format, so the result does not distinguish between them.
  */
 export async function readEtcdLocks(scopes, signal) {
   const found = await findEtcdLockKeys(scopes, signal);
