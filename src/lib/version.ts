@@ -1,4 +1,4 @@
-/** Compares the versions of Quorate's releases. */
+/** Compares versions, such as those of Quorate's releases. */
 
 const VERSION = /^(\d+)\.(\d+)\.(\d+)/;
 

@@ -15,6 +15,7 @@
  */
 import { constants, type PerformanceNodeEntry, PerformanceObserver } from "node:perf_hooks";
 import { getHeapStatistics, type HeapInfo, setFlagsFromString } from "node:v8";
+import { isOlderVersion } from "../../lib/version.ts";
 import { OPTIMIZES_ONLY_CRC } from "../../lib/wasm-flag.ts";
 
 /**
@@ -53,25 +54,20 @@ type Heap = Pick<HeapInfo, "used_heap_size" | "external_memory" | "heap_size_lim
 /** The flags for a version of V8, such as `14.6.202.34-node.34`. */
 export function gcFlags(version: string, heap: Heap): readonly string[] {
   // Older versions have a separate limit for byte arrays.
-  const external = isAtLeast(version, 13, 6) ? heap.external_memory : 0;
+  const external = isOlderVersion(version, "13.6.0") ? 0 : heap.external_memory;
   const used = heap.used_heap_size;
   const bytesMin = Math.min(heap.heap_size_limit * GROWTH_SHARE, SMALL_GROWTH_BYTES_MAX);
   const bytes = Math.max(used * HEAP_GROWTH + external * EXTERNAL_GROWTH, bytesMin);
   const growth = (share: number) => `--heap-growing-percent=${Math.round(100 * share)}`;
-  if (!isAtLeast(version, 13, 6) || isAtLeast(version, 14, 8)) {
+  if (isOlderVersion(version, "13.6.0") || !isOlderVersion(version, "14.8.0")) {
     return [growth(bytes / (used + external))];
   }
-  if (!isAtLeast(version, 14, 6)) return [growth(bytes / (used + external)), ACCOUNTED];
+  if (isOlderVersion(version, "14.6.0")) return [growth(bytes / (used + external)), ACCOUNTED];
   // With one percentage for both, a small heap beside large values would get only a few megabytes.
   const heapBytes = Math.max(used * HEAP_GROWTH, Math.min(bytes / 2, bytesMin));
   const factor = 1 + (bytes - heapBytes) / Math.max(external, 1);
   const externalGrowth = `--external-memory-max-growing-factor=${factor.toFixed(2)}`;
   return [growth(heapBytes / used), ACCOUNTED, externalGrowth];
-}
-
-function isAtLeast(version: string, major: number, minor: number): boolean {
-  const [ownMajor = 0, ownMinor = 0] = version.split(".").map(Number);
-  return ownMajor > major || (ownMajor === major && ownMinor >= minor);
 }
 
 /**
@@ -92,7 +88,7 @@ export function setV8Flags(): void {
   setFlagsFromString(KEEPS_CLASSES);
   setFlagsFromString(NO_FAST_API_CALLS);
   setFlagsFromString(OPTIMIZES_ONLY_CRC);
-  if (isAtLeast(process.versions.v8, 14, 6)) setFlagsFromString(SHRINKS_LATE);
+  if (!isOlderVersion(process.versions.v8, "14.6.0")) setFlagsFromString(SHRINKS_LATE);
   const observer = new PerformanceObserver((list) => {
     const kinds = (list.getEntries() as Collection[]).map(({ detail }) => detail.kind);
     if (kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) set();
