@@ -13,6 +13,9 @@ import { change, notify, state } from "./store.js";
 
 const TIMEOUT_MS = 2_000;
 
+/** Whether a starting node has served this page. `readNode` replaces such a page. */
+export const isProvisional = document.documentElement.hasAttribute("data-provisional");
+
 /** The origins of the other members. They are public, and so outlast a session. */
 let others = [];
 /** Whether several nodes have responded at the page's origin. A proxy does its own failover. */
@@ -31,7 +34,7 @@ function readAt(origin, timeoutMs) {
 /** Returns the node's overview, or the response of `/ui/sign-in` while a sign-in is needed. */
 export async function readNode(timeoutMs) {
   const response = await readAt(state.origin, timeoutMs);
-  if (document.documentElement.hasAttribute("data-provisional")) await reloadPage();
+  if (isProvisional) await reloadPage();
   const before = state.overview?.answered_by;
   isBehindProxy ||= before !== undefined && before !== response.answered_by;
   noteResponse(response);

@@ -4,6 +4,7 @@ import { LockButton, User } from "./access.js";
 import { keyLabel } from "./bytes.js";
 import { Cluster } from "./cluster.js";
 import { Dialog } from "./dialog.js";
+import { isProvisional } from "./failover.js";
 import { keepFocus } from "./focus.js";
 import { healthOf, OtherNodes } from "./health.js";
 import { HideValues, restoreHiddenValues } from "./hidden-values.js";
@@ -34,7 +35,9 @@ function App() {
   const { needsUser, route, overview, problem } = state;
   // The first overview shows whether a sign-in is needed.
   const isKnown = overview !== null || problem !== null;
-  const View = needsUser ? SignIn : isKnown ? VIEWS[route.tab].View : null;
+  // The replacement of a provisional page would discard what its user has typed.
+  const SignInView = isProvisional ? null : SignIn;
+  const View = needsUser ? SignInView : isKnown ? VIEWS[route.tab].View : null;
   return html`
     <${Header} />
     <main key=${state.sessionChanges}>

@@ -7,8 +7,8 @@ import { until } from "../../support/until.ts";
 import { sharedBrowser } from "./console-site.ts";
 
 const PASSWORD = "a long one";
-/** A lone node gives up its wait for a quorum after a few election timeouts. */
-const STAYS_STARTING = { "election-ms": 8_000 };
+/** A lone node gives up its wait for a quorum after one election timeout. */
+const STAYS_STARTING = { "election-ms": 60_000 };
 
 describe.skipIf(browserPath === null)("the console", () => {
   const open = sharedBrowser();
@@ -71,7 +71,12 @@ describe.skipIf(browserPath === null)("the console", () => {
     await startAlone(own);
     const ui = await open(`${own.url}/ui#/usage`);
     await ui.shows("is unavailable", ".banner");
+    const lastPoll = await ui.delayResponse("**/ui/sign-in");
     await startStopped();
+    await lastPoll.arrived;
+    // The page is about to be replaced, and would lose what its user types.
+    expect(await ui.page.locator(".sign-in").count()).toBe(0);
+    lastPoll.release();
     await ui.signIn("root", PASSWORD);
     await ui.shows(`Connected to ${own.name}`, ".foot");
     await own.kill();
