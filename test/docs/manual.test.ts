@@ -16,8 +16,8 @@ test("the top of the README has the commands to run and test the project", () =>
   expect(firstScreen).toMatch(/^make test /m);
 });
 
-test("the page of recipes has at most 1,500 words", () => {
-  expect(textOf("docs/RECIPES.md").trim().split(/\s+/).length).toBeLessThanOrEqual(1_500);
+test("the page of recipes has at most 1,800 words", () => {
+  expect(textOf("docs/RECIPES.md").trim().split(/\s+/).length).toBeLessThanOrEqual(1_800);
 });
 
 test("every make target and npm script that a page names exists", () => {

@@ -99,6 +99,56 @@ test("a worker skips a locked job, and takes it after its worker has crashed", a
   expect(await valuesOf("jobs/")).toEqual({});
 });
 
+test("jobs that always fail stay in the queue, and do not block later jobs", async () => {
+  const work = "async function work(job) { JSON.parse(job); }";
+  await client.put("jobs/0001", "{broken");
+  await client.put("jobs/0002", "{}");
+  const { code, output } = await start("Take a job from a queue", work).ended;
+  expect({ code, output }).toEqual({ code: 0, output: expect.stringContaining("jobs/0001") });
+  expect(await valuesOf("jobs/")).toEqual({ "jobs/0001": "{broken" });
+});
+
+test("three processes work at a time, and one that crashes or fails frees its slot", async () => {
+  const work = `async function work() {
+    console.log("working");
+    await new Promise((_, fail) => process.stdin.once("data", fail));
+  }`;
+  const processes = Array.from({ length: 5 }, () => start("Limit concurrent work", work));
+  const started = () => processes.filter((each) => each.output().includes("working"));
+  await until("three work, and two wait", async () => {
+    return started().length >= 3 && (await client.count({ prefix: "locks/builds-" })) === 5;
+  });
+  expect(started()).toHaveLength(3);
+
+  const [failing, crashing] = started();
+  failing.child.stdin.end("fail");
+  expect((await failing.ended).code).toBe(1);
+  await until("a fourth works", () => started().length >= 4);
+  expect(started()).toHaveLength(4);
+  crashing.child.kill("SIGKILL");
+  await until("the fifth works", () => started().length === 5);
+});
+
+test("a deployment waits for a late host, and stops at one with another release", async () => {
+  const [report, deploy] = commandsOf("Wait for all hosts");
+  await using shell = openShell();
+  await using hosts = openShell();
+  writeFileSync(join(cluster.folder, "switch-traffic.sh"), "echo switched\n", { mode: 0o755 });
+  const load = (host: string, release: string) =>
+    hosts.type(`hostname() { echo ${host}; }; release=${release}; ${report}`);
+  await load("web1", "v42");
+  await load("web2", "v41");
+  await load("web3", "v42");
+  await shell.type("release=v42");
+  const stopped = await shell.type(deploy.replace("5m", "5s"));
+  expect(stopped).toEqual({ code: 1, output: expect.stringContaining("loaded/web2") });
+  expect(stopped.output).not.toContain("switched");
+
+  const waiting = shell.type(deploy);
+  await load("web2", "v42");
+  expect(await waiting).toEqual({ code: 0, output: expect.stringContaining("switched") });
+});
+
 test("a server starts only when the key has the value", async () => {
   const [command] = commandsOf("Wait for a key");
   await using shell = openShell();
@@ -116,6 +166,20 @@ test("an instance registers again after its lease has ended, and leaves on SIGTE
   const { lease } = await until("the instance registers", registration);
   await (await client.leases.find(lease)).revoke();
   expect((await until("the instance registers again", registration)).lease).not.toBe(lease);
+  child.kill("SIGTERM");
+  expect((await ended).code).toBe(0);
+  expect(await registration()).toBeNull();
+});
+
+test("a live instance registers again after an undo has deleted its key", async () => {
+  const { revision } = await client.put("services/settings", "1");
+  const { child, ended } = start("Stay registered");
+  const registration = () => client.get("services/web/10.0.0.7:8080");
+  const first = await until("the instance registers", registration);
+  await using shell = openShell();
+  expect((await shell.type(`quorate undo services/ --to ${revision} --yes`)).code).toBe(0);
+  const second = await until("the instance registers again", registration);
+  expect(second.createRevision).toBeGreaterThan(first.createRevision);
   child.kill("SIGTERM");
   expect((await ended).code).toBe(0);
   expect(await registration()).toBeNull();
@@ -143,20 +207,19 @@ test("a deposed leader stops writing, and leads again later", async () => {
   await until("the instance leads again", leads);
 });
 
-test("a machine that starts late does not repeat the nightly job", async () => {
+test("a late machine repeats the nightly job only if it has failed, or on the next day", async () => {
   const [recipe] = commandsOf("Run a nightly job on one machine");
-  const command = recipe.replace("sleep 60", "until [ -e morning ]; do sleep 0.1; done");
-  const reports = join(cluster.folder, "reports");
-  const job = "#!/bin/sh\necho report >>reports\n";
+  const job = '#!/bin/sh\necho "$DAY" >>reports\ntest -z "$FAILS"\n';
   writeFileSync(join(cluster.folder, "report.sh"), job, { mode: 0o755 });
-  await using early = openShell();
-  await using late = openShell();
-  const first = early.type(command);
-  await until("the job has run", () => existsSync(reports));
-  expect((await late.type(command)).code).toBe(1);
-  writeFileSync(join(cluster.folder, "morning"), "");
-  expect((await first).code).toBe(0);
-  expect(readFileSync(reports, "utf8")).toBe("report\n");
+  writeFileSync(join(cluster.folder, "nightly.sh"), `date() { echo "$DAY"; }\n${recipe}\n`);
+  await using shell = openShell();
+  const run = async (variables: string) => (await shell.type(`${variables} sh nightly.sh`)).code;
+  expect(await run("DAY=first FAILS=yes")).toBe(1);
+  await shell.type("DAY=first sh nightly.sh & DAY=first sh nightly.sh; wait");
+  expect(await run("DAY=first")).toBe(0);
+  expect(await run("DAY=second QUORATE_ENDPOINTS=127.0.0.1:1 QUORATE_TIMEOUT=1s")).toBe(2);
+  expect(await run("DAY=second")).toBe(0);
+  expect(readFileSync(join(cluster.folder, "reports"), "utf8")).toBe("first\nfirst\nsecond\n");
 });
 
 test("a program gets the exact values as variables, and does not start without one", async () => {
@@ -187,7 +250,7 @@ test.skipIf(!hasJq)("the reviewed state is promoted, and rolled back alone", asy
   expect(await valuesOf("prod/")).toEqual({ ...earlier, "prod/later": "theirs" });
 });
 
-test.skipIf(!hasJq)("the audit log names the client of a put, and of a prefix delete", async () => {
+test.skipIf(!hasJq)("the audit log names the client of an old put, and of a delete", async () => {
   const [command] = commandsOf("Find who changed a key");
   await using shell = openShell();
   const finds = (line: object) =>
@@ -197,6 +260,9 @@ test.skipIf(!hasJq)("the audit log names the client of a put, and of a prefix de
     });
   await client.put("app/color", "blue");
   await client.get("app/color");
+  await finds({ action: "put", key: "app/color" });
+  const { revision } = await client.put("other", "later");
+  expect((await shell.type(`quorate compact ${revision}`)).code).toBe(0);
   await finds({ action: "put", key: "app/color" });
   await client.deletePrefix("app/");
   await finds({ action: "delete", key: "app/" });

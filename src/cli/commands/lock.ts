@@ -49,11 +49,10 @@ program has started have exited too. If the lock cannot be renewed, or if this c
 they all get SIGTERM, and then SIGKILL before the lock can expire. --grace can delay that SIGKILL.
 
 --wait 0s skips a program only while another host holds the lock. To run a scheduled job on one
-host, hold the lock for longer than the hosts' start times differ, as in the second example.
+host, claim a key with the date instead, with quorate put --if-version 0.
 
 Examples:
   quorate lock deploy -- ./deploy.sh --now
-  quorate lock nightly --wait 0s --ttl 1m -- sh -c './backup.sh && sleep 60'
   quorate lock scheduler --wait forever -- ./scheduler
   quorate lock list
 
