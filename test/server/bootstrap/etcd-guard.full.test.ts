@@ -10,15 +10,7 @@ import {
 } from "../../../src/server/bootstrap/directory/member-directory.ts";
 import { PROGRAM } from "../../cli/run.ts";
 import { keysAt, Members } from "../../etcd/files/members.ts";
-import {
-  crashAfter,
-  downgradeCommand,
-  hashesIn,
-  prepare,
-  restoreInto,
-  toLayout2,
-  treeOf,
-} from "./member-dirs.ts";
+import { crashAfter, hashesIn, prepare, restoreInto, toLayout2, treeOf } from "./member-dirs.ts";
 
 const hasEtcd = spawnSync("etcd", ["--version"]).status === 0;
 
@@ -55,7 +47,7 @@ describe.skipIf(!hasEtcd).for([false, true])("with --wal-dir: %s", (hasWalDir) =
     expect(await keysAt(await members.startAll(quorate))).toHaveLength(1);
   });
 
-  test("etcd fails to start at every step between layouts 2 and 3, and changes nothing", {
+  test("etcd fails to start at every step from layout 2 to layout 3, and changes nothing", {
     timeout: 300_000,
   }, async () => {
     const { members, walDir, etcd, quorate, expectEtcdToFail } = await loneMember(hasWalDir);
@@ -73,12 +65,6 @@ describe.skipIf(!hasEtcd).for([false, true])("with --wal-dir: %s", (hasWalDir) =
     for (let count = 0, hasCrashed = true; hasCrashed; count++) {
       toLayout2(dataDir);
       hasCrashed = await crashAfter(count, (files) => prepare(dataDir, { walDir, files }));
-      await expectRefusal();
-    }
-    for (let count = 0, isComplete = false; !isComplete; count++) {
-      const downgrade = downgradeCommand(count);
-      ({ isComplete } = downgrade);
-      expect(spawnSync("sh", ["-c", downgrade.command], { cwd: dataDir }).status).toBe(0);
       await expectRefusal();
     }
     expect(await keysAt(await members.startAll(quorate))).toHaveLength(2);

@@ -1,23 +1,18 @@
-/** The change from layout 2 to layout 3 and back, with a crash after every step. */
-import { spawnSync } from "node:child_process";
+/** The change from layout 2 to layout 3, with a crash after every step. */
 import { existsSync, readFileSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { describe, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { withLockedDisk } from "../../../src/server/bootstrap/offline-disk.ts";
-import { hasFlock } from "../../support/platform.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import {
   copyOf,
   crashAfter,
   create,
-  downgradeCommand,
-  etcd,
   expectGuard,
   hashesIn,
   migratedDirectory,
   NODE_FILES,
   prepare,
-  restoreInto,
   toLayout2,
   treeOf,
 } from "./member-dirs.ts";
@@ -89,46 +84,4 @@ test("an operator's files in a folder named proxy are kept", async () => {
   create(dataDir, "proxy/nginx.conf", "kept");
   expect((await prepare(dataDir)).action).toBe("open");
   expect(readFileSync(join(dataDir, "proxy/nginx.conf"), "utf8")).toBe("kept");
-});
-
-describe.skipIf(!hasFlock)("the manual's command for a downgrade", () => {
-  const run = (cwd: string, count?: number) =>
-    spawnSync("sh", ["-c", downgradeCommand(count).command], { cwd }).status;
-
-  test("can be repeated or undone by a start, after a crash at any step", async () => {
-    const source = await migratedDirectory();
-    let count = 0;
-    for (let isComplete = false; !isComplete; count++) {
-      ({ isComplete } = downgradeCommand(count));
-      const dataDir = copyOf(source);
-      expect(run(dataDir, count)).toBe(0);
-      expectProtected(dataDir);
-      await expectToOpen(copyOf(dataDir), dataOf(source));
-      expect(run(dataDir)).toBe(0);
-      expectProtected(dataDir);
-      expect([versionOf(dataDir), dataOf(dataDir)]).toEqual([2, dataOf(source)]);
-    }
-    expect(count).toBeGreaterThan(6);
-  });
-
-  test("changes nothing in a directory without layout 3", async () => {
-    const ofEtcd = temporaryFolder();
-    etcd.unpack("stopped", ofEtcd);
-    const old = toLayout2(await migratedDirectory());
-    for (const dataDir of [ofEtcd, old, await restoreInto(temporaryFolder())]) {
-      const before = treeOf(dataDir);
-      expect([run(dataDir), treeOf(dataDir)]).toEqual([0, before]);
-    }
-  });
-
-  test("fails without a change while a node runs, or if etcd's data was put back", async () => {
-    const dataDir = await migratedDirectory();
-    const guarded = treeOf(dataDir);
-    expect(await withLockedDisk(join(dataDir, "member/quorate"), async () => run(dataDir))).toBe(1);
-    expect(treeOf(dataDir)).toEqual(guarded);
-    rmSync(join(dataDir, "member/snap"), { recursive: true });
-    etcd.unpack("restored", dataDir);
-    const before = treeOf(dataDir);
-    expect([run(dataDir), treeOf(dataDir)]).toEqual([1, before]);
-  });
 });

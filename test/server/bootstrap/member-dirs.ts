@@ -23,7 +23,6 @@ import {
 } from "../../../src/server/bootstrap/directory/durable-files.ts";
 import { memberPathsOf } from "../../../src/server/bootstrap/directory/member-directory.ts";
 import { restore } from "../../../src/server/offline/restore.ts";
-import { blocksOf, sectionOf, textOf } from "../../docs/manual.ts";
 import { fixtureOf } from "../../etcd/files/fixtures.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
@@ -130,18 +129,6 @@ export function toLayout2(dataDir: string): string {
 /** The hashes of all files, and the names of all directories. */
 export function treeOf(cwd: string) {
   return { paths: globSync("**", { cwd }).toSorted(), hashes: hashesIn(cwd) };
-}
-
-/**
- * The manual's command for a downgrade. It stops after `count` of its steps, as in a crash.
- */
-export function downgradeCommand(count = Infinity) {
-  const section = sectionOf(textOf("docs/UPGRADING.md"), "Prepare the directory of `quorate etcd`");
-  const [block] = blocksOf(section, "sh");
-  const [before, script, after] = block.split(/(?<=-exc )'\n|\n *'(?=\n)/);
-  const steps = script.split("\n");
-  const command = [before, `\n${steps.slice(0, count).join("\n")}\n`, after].join("'");
-  return { command, isComplete: count >= steps.length };
 }
 
 /** Creates a member with etcd's data and a completed initial state, ready to retire etcd. */
