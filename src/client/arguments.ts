@@ -1,6 +1,9 @@
 /**
  * Validates the arguments of public methods. Each function throws a TypeError that names the
  * argument. None uses `instanceof`, which fails for values from another realm, as in Jest.
+ *
+ * An undefined option counts as omitted, unless it is a condition. Null is refused, except as a
+ * cursor, a credential, or the value of `putJson`.
  */
 import type { Fields } from "./fields.ts";
 

@@ -327,6 +327,7 @@ export class QuorateClient {
   /**
    * Aborts all requests, which reject with CLOSED. A lock that is still held causes a process
    * warning. It is no longer renewed, but can be released, and its signal still reports its loss.
+   * A release, and a call that leaves the queue of a lock, continue afterwards.
    */
   async close(): Promise<void> {
     await this.#caller.close();

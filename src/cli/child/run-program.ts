@@ -2,7 +2,8 @@
  * Runs the program after `--` as a child process, with the exit codes of a shell.
  *
  * Node.js resets ignored signals, raises the soft limit on open files, and restores the settings of
- * the terminal at its exit. `nohup quorate` is detected only in bash and zsh.
+ * the terminal at its exit. `nohup quorate` is detected only in bash and zsh. If a real-time
+ * signal kills the program, the exit code is 0.
  */
 import { exitCodeOf, hasAction, SHUTDOWN_SIGNALS } from "../../server/process/signals.ts";
 import { CommandError, EXIT, NOHUP } from "../exit.ts";

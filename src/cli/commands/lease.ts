@@ -69,7 +69,7 @@ async function revoke({ client, output }: Session, id: number | string): Promise
   output.print(`lease ${id} is revoked; keys deleted: ${deleted}`, { id, deleted, revision });
 }
 
-/** Prints the remaining TTL and the keys of a lease. */
+/** Prints the remaining TTL and the keys of a lease. A key that is not UTF-8 is in base64. */
 async function show({ client, output }: Session, id: number | string): Promise<void> {
   const lease = await client.leases.find(id);
   const { keys, ...state } = await lease.get();

@@ -87,7 +87,10 @@ async function list(
   warnIfEmpty(output, prefix ? `there are no keys with the prefix ${prefix}` : "there are no keys");
 }
 
-/** Merges the keys and delimiter groups of a page into one sorted list. */
+/**
+ * Merges the keys and delimiter groups of a page into one sorted list. A group that is not UTF-8
+ * has replacement characters.
+ */
 function linesOf(
   { items, prefixes }: Page,
   { reverse }: { readonly reverse: boolean },

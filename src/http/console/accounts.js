@@ -45,6 +45,7 @@ export function tokensLostBy(accounts, name) {
  * Reads the accounts again, as the API has no condition for a change of one. Throws unless the user
  * or role is as in `seen`, or as `isWanted` expects it after an unconfirmed attempt. With
  * `isDestructive`, it must have no new dependents either. Resolves to the user or role, or to null.
+ * It cannot detect that another client has replaced a password.
  */
 export async function readUnchanged(change, { signal, isRetry }) {
   const { noun, name, seen, isNew, isDestructive, isWanted } = change;

@@ -1,7 +1,19 @@
 /**
  * Sends requests exactly as they are written, and checks the rules for every response.
  *
- * `docs/API.md` lists the deviations that clients meet. These are the others, with their reasons:
+ * A node deviates from RFC 9110 and RFC 9112 in these points:
+ * - A client that half-closes its connection, as `nc -N` does, gets no response, although its write
+ *   may be applied. That looks like a disconnect, which must end a watch or a wait.
+ * - A request that cannot be parsed gets no 400 while earlier requests on its connection are
+ *   pending. The node closes the connection, because a client would take the 400 for the response
+ *   to an earlier write.
+ * - Data that arrives together with a request that has `Upgrade` can be discarded, because Node.js
+ *   gives it to the new protocol.
+ * - The JSON form and the raw form of a key share one strong ETag, and every put returns that ETag.
+ *   An ETag identifies a revision, not a representation.
+ * - The node responds with 400 to an ETag that is not in Quorate's format, and to a conditional
+ *   header on anything but a read or write of a single key. A condition compares one revision of
+ *   one key. Probes, web pages, status routes and etcd's JSON gateway ignore conditional headers.
  * - 9112 §9.8: A dropped connection gets no TLS closure alert, so that a client that does not read
  *   cannot delay the closing.
  * - 9112 §3.2: A `Host` that is malformed, or repeated with the same value, is accepted, because
@@ -13,12 +25,12 @@
  * - 9110 §13.2.1: Reading a missing key with `If-Match` gets 412, not 404, as a write does.
  * - 9112 §3: A URL over 16 KiB gets 431, not 414. Node.js has one limit for the URL and headers.
  *
- * The reasons for those of the manual:
- * - A half-closed connection looks like a disconnect, which must end a watch or a wait.
- * - A client would take a 400 behind pending requests for the response to an earlier write.
- * - An ETag identifies a revision, not a representation. A condition compares one revision of one
- *   key.
- * - Node.js gives the data after an `Upgrade` to the new protocol.
+ * Where the standards leave a choice:
+ * - A partial `Content-Range` gets 400, a content coding 415, and a transfer coding other than
+ *   `chunked` 501.
+ * - Every 401 response has a `Bearer` challenge. It also has a `Basic` challenge, unless the
+ *   request comes from a browser or goes to etcd's JSON gateway.
+ * - `Range`, `If-Range`, `If-Modified-Since` and `If-Unmodified-Since` are ignored.
  */
 import { once } from "node:events";
 import { buffer } from "node:stream/consumers";
