@@ -1,5 +1,6 @@
 /** Output formats, global options, and features and hints for users of etcdctl. */
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { eventually } from "../support/until.ts";
 import { inProcess } from "./in-process.ts";
 import { printed } from "./run.ts";
 import { UNREACHABLE_URL, CliFixture } from "./fixture.ts";
@@ -24,8 +25,11 @@ test("--output overrides the default format, in a pipe and at a terminal", async
   expect(await shown("list o/ -o raw --keys-only")).toBe("o/a\n");
   expect(await shown("export o/ -o raw")).toBe("o/a\tx\\ty\\u009b\n");
   expect(await shown("status -o table")).toMatch(/^ENDPOINT +NAME/);
-  expect(await shown("top -o raw", true)).toBe("healthy\n");
-  expect(await shown("top -o table")).toMatch(/^HEALTHY/);
+  // Retried, because the disk of a busy machine can be slow for a while.
+  await eventually(async () => {
+    expect(await shown("top -o raw", true)).toBe("healthy\n");
+    expect(await shown("top -o table")).toMatch(/^HEALTHY/);
+  });
   expect(await shown("lease grant 1m -o raw")).toMatch(/^\d+\n$/);
 });
 

@@ -2,8 +2,9 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { Output } from "../../src/cli/output/output.ts";
 import { type Overview, printOverview } from "../../src/cli/top/screen.ts";
+import { canInject, FaultInjector } from "../integration/fault-injector.ts";
 import { Cluster } from "../support/cluster.ts";
-import { until } from "../support/until.ts";
+import { eventually, until } from "../support/until.ts";
 import { printed, quorate, CliProcess } from "./run.ts";
 
 let cluster: Cluster;
@@ -102,6 +103,31 @@ test("exits on q, and restores the terminal", async () => {
     expect(stdout.endsWith("\u001b[?25h\u001b[?1049l")).toBe(true);
     return stdout.includes("HEALTHY");
   });
+});
+
+test.skipIf(!canInject())("names slow disks until they are fast again (needs strace)", async () => {
+  // The elections that slow disks cause would leave events in the shared cluster.
+  await using own = await Cluster.start();
+  const endpoints = ["--endpoints", own.member("n1").url];
+  const injectors = await Promise.all(
+    ["n2", "n3"].map((name) => {
+      return FaultInjector.attach(own.member(name).process.pid, "delay_enter=400000");
+    }),
+  );
+  const detach = async () => void (await Promise.all(injectors.map((one) => one.detach())));
+  onTestFinished(detach);
+  const healthAfterWrite = async () => {
+    await quorate(["put", "k", "v", ...endpoints]);
+    const { code, stdout } = await quorate(["top", "--output", "table", ...endpoints]);
+    expect(code).toBe(0);
+    return stdout.split("\n")[0];
+  };
+  const slow = (name: string) => `${name}: its disk is slow \\(a sync takes \\d+ ms\\)`;
+  const voters = "3 of 3 voters are available, 1 can fail";
+  const degraded = RegExp(`^DEGRADED  ${voters}; ${slow("n2")}; ${slow("n3")}$`);
+  await eventually(async () => expect(await healthAfterWrite()).toMatch(degraded));
+  await detach();
+  await eventually(async () => expect(await healthAfterWrite()).toBe(`HEALTHY  ${voters}`));
 });
 
 test("fails over to another node when its endpoint is killed", async () => {

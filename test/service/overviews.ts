@@ -7,7 +7,7 @@ import { SelfReport, type ProcessStatus } from "../../src/service/reports/self-r
 import { PeerCallError } from "../../src/net/peer/sending/peer-link.ts";
 import type { LabNode } from "./lab.ts";
 
-const PROCESS_STATUS: Omit<ProcessStatus, "clientUrl"> = {
+const PROCESS_STATUS: Omit<ProcessStatus, "clientUrl" | "slowSyncMs"> = {
   version: "1.2.3",
   fsyncMs: 0.3,
   loopDelayMs: 1,
@@ -20,6 +20,7 @@ const PROCESS_STATUS: Omit<ProcessStatus, "clientUrl"> = {
 export function createOverviews(
   nodes: readonly LabNode[],
   onAsk: (peer: NodeId) => void = () => {},
+  slowSyncMsOf: (id: NodeId) => number | null = () => null,
 ): ReadonlyMap<NodeId, OverviewCollector> {
   const selves = new Map(
     nodes.map(({ id, service, leaders }, at) => {
@@ -28,6 +29,7 @@ export function createOverviews(
       const processStatus = () => ({
         ...PROCESS_STATUS,
         clientUrl: `http://${id}.test:4001`,
+        slowSyncMs: slowSyncMsOf(id),
         events,
       });
       return [id, new SelfReport({ service, leaders, clock: nodeClock, processStatus })];

@@ -38,7 +38,8 @@ export function addTopCommand(program: Command): void {
       "after",
       `
 Press q to quit. If its node fails, it switches to another one. In a pipe, or with --output json or
-raw, it prints the state once and exits.
+raw, it prints the state once and exits. --by prefix counts only the first two levels of a key, so
+app/eu/web/1 counts as app/eu/.
 
 Examples:
   quorate top

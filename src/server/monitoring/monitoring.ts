@@ -16,6 +16,7 @@ import { EventLoopMonitor } from "../process/event-loop-monitor.ts";
 import { CLUSTER_METRICS } from "./cluster-metrics.ts";
 import { counter, gauge, histogram, Metrics, type MetricTable } from "./registry.ts";
 import { PROCESS_METRICS } from "./process-metrics.ts";
+import { SlowDisk } from "./slow-disk.ts";
 import type { Security } from "../tls/security.ts";
 
 /** The first histogram bucket, as in etcd's fsync metric. */
@@ -78,6 +79,7 @@ export class Monitoring {
   readonly received = new Map<NodeId, number>();
   readonly certificateExpiries: Security["certificateExpiries"];
   readonly #config: Config;
+  readonly #slowDisk: SlowDisk;
   readonly loopMonitor: EventLoopMonitor;
   #overviews: OverviewCollector | null = null;
 
@@ -85,10 +87,17 @@ export class Monitoring {
     this.eventLog = new EventLog(config.name);
     this.eventLog.add(`${config.name} has started`);
     this.#config = config;
+    this.#slowDisk = new SlowDisk(log, config.electionMs);
     this.loopMonitor = new EventLoopMonitor(turns, log, config.electionMs);
     this.certificateExpiries = security.certificateExpiries;
     this.metrics.register(PROCESS_METRICS, { filesMax });
     this.metrics.register(SERVER_METRICS, this);
+  }
+
+  onSync(ms: number): void {
+    const now = performance.now();
+    this.#slowDisk.onSync(now, ms);
+    this.fsyncs.observe(now, ms);
   }
 
   onReceived(from: NodeId, bytes: number): void {
@@ -125,6 +134,7 @@ export class Monitoring {
       version: packageJson.version,
       clientUrl: this.#config.clientUrl,
       fsyncMs: this.fsyncs.recent(now).p99Ms,
+      slowSyncMs: this.#slowDisk.slowSyncMs(now),
       loopDelayMs: this.loopMonitor.delay.recent(now).p99Ms,
       memoryBytes: residentBytes() ?? 0,
       diskBytes: headroom.usedBytes,

@@ -1,10 +1,8 @@
 /** Formats the log messages about a running node's state. */
-import { throttled } from "../process/throttle.ts";
 import type { SnapshotEvent } from "../../core/driver/snapshots.ts";
 import { unreachable } from "../../lib/assert.ts";
 import type { CurrentConfiguration } from "../../core/driver/node-deps.ts";
 import type { RaftStatus } from "../../core/raft/status.ts";
-import type { Log } from "../process/log.ts";
 
 export interface StoreStatus {
   readonly keys: number;
@@ -85,21 +83,4 @@ export function snapshotMessage(event: SnapshotEvent): string {
 
 export function stuckDiskMessage(ms: number): string {
   return `the disk is not responding: a write has been pending for ${Math.round(ms / 1_000)} s`;
-}
-
-/** Warns of an fsync that takes more than half of the election timeout. */
-export class SlowDisk {
-  readonly #limitMs: number;
-  readonly #warn: (ms: number) => void;
-
-  constructor(log: Log, electionMs: number) {
-    this.#limitMs = electionMs / 2;
-    this.#warn = throttled((ms) =>
-      log.warn(`the disk or the machine is slow: an fsync took ${Math.round(ms)} ms`),
-    );
-  }
-
-  onSync(ms: number): void {
-    if (ms > this.#limitMs) this.#warn(ms);
-  }
 }

@@ -20,7 +20,10 @@ export interface ProcessStatus
   extends Pick<
     NodeReport,
     "version" | "clientUrl" | "fsyncMs" | "loopDelayMs" | "memoryBytes" | "diskBytes" | "events"
-  > {}
+  > {
+  /** The duration of a sync if the disk is slow, and otherwise null. Reported in `trouble`. */
+  readonly slowSyncMs: number | null;
+}
 
 export interface StoreTotals extends QuotaUsage {
   readonly revision: number;
@@ -90,13 +93,13 @@ export class SelfReport {
     const writes = load.writes.recent(now);
     const reads = load.reads.recent(now);
     const p99s = [writes.p99Ms, reads.p99Ms].filter((ms) => ms !== null);
-    const { events, ...about } = processStatus();
+    const { events, slowSyncMs, ...about } = processStatus();
     return {
       ...about,
       events: last === null ? events : [backupEvent(last), ...events],
       role: roleOf(status),
       term: status.term,
-      trouble: this.#problem(status),
+      trouble: this.#problem(status, slowSyncMs),
       counts: canVote(status, service.consistencyCheck.isCorrupt),
       leadsForMs: this.#leadership === null ? null : now - this.#leadership.from,
       followers: followersOf(status),
@@ -122,7 +125,10 @@ export class SelfReport {
     else if (this.#leadership?.term !== term) this.#leadership = { term, from: clock.now() };
   }
 
-  #problem({ isRecovering, diskHangs, writingMs }: RaftStatus): string | null {
+  #problem(
+    { isRecovering, diskHangs, writingMs }: RaftStatus,
+    slowSyncMs: number | null,
+  ): string | null {
     const { service } = this.#deps;
     const { consistencyCheck } = service;
     if (consistencyCheck.isCorrupt) return "its state differs from the majority's";
@@ -133,7 +139,12 @@ export class SelfReport {
     const usage = service.storeStatus();
     // Only the member with the smallest capacity, which sets the quota, reports this.
     const isLimit = bytes <= usage.quota.bytes && isQuotaNearlyFull(usage);
-    return isLimit ? "its quota for keys is nearly used up" : null;
+    // A quota can stay nearly full for a long time, so it must not hide a slow disk.
+    const problems = isLimit ? ["its quota for keys is nearly used up"] : [];
+    if (slowSyncMs !== null) {
+      problems.push(`its disk is slow (a sync takes ${Math.round(slowSyncMs)} ms)`);
+    }
+    return problems.length === 0 ? null : problems.join(", and ");
   }
 }
 

@@ -1,9 +1,7 @@
 /** The log messages about a node's state. */
 import { expect, test } from "vitest";
-import type { Log } from "../../../src/server/process/log.ts";
 import {
   roleChangeMessage,
-  SlowDisk,
   snapshotMessage,
   statusMessage,
 } from "../../../src/server/monitoring/status-messages.ts";
@@ -66,13 +64,4 @@ test("each snapshot event has a log message", () => {
     "snapshot 30 received from n2",
     "snapshot 30 installed",
   ]);
-});
-
-test("warnings about slow fsyncs are throttled", () => {
-  const lines: string[] = [];
-  const disk = new SlowDisk({ warn: (line: string) => lines.push(line) } as unknown as Log, 500);
-  disk.onSync(250);
-  disk.onSync(251);
-  disk.onSync(900);
-  expect(lines).toEqual([expect.stringMatching(/an fsync took 251 ms/)]);
 });

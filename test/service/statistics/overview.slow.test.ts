@@ -108,7 +108,7 @@ describe("with unreachable voters", () => {
   });
 });
 
-test("the overview names the member whose quota is nearly used up", async () => {
+test("the overview names the member whose quota is nearly used up, and slow disks", async () => {
   const quota = encodeCommand({ type: "quota", ...QUOTA });
   await new Promise((resolve) => leader.node.submit([quota], resolve));
   await leader.service.write(putOf("k", "x".repeat(850)), within());
@@ -117,6 +117,15 @@ test("the overview names the member whose quota is nearly used up", async () => 
   expect(health).toMatchObject({
     state: "degraded",
     text: "3 of 3 voters are available, 1 can fail; n2: its quota for keys is nearly used up",
+  });
+  overviews = createOverviews(lab.nodes, undefined, (id) => (id === "n1" ? null : 300.4));
+  const slow = "its disk is slow (a sync takes 300 ms)";
+  expect((await overviewAt(leader)).health).toEqual({
+    state: "degraded",
+    text:
+      "3 of 3 voters are available, 1 can fail; " +
+      `n2: its quota for keys is nearly used up, and ${slow}; n3: ${slow}`,
+    mayFail: 1,
   });
 });
 

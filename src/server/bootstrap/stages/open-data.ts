@@ -31,7 +31,6 @@ import type { NodeComponents } from "../../components.ts";
 import { livenessWindowMs } from "../../peer-port.ts";
 import { sendHello } from "../../peer-transport.ts";
 import { discardUnfinishedRestore, startFromBackups, usesBackups } from "./restore-at-start.ts";
-import { SlowDisk } from "../../monitoring/status-messages.ts";
 import { warnOfFullDisk } from "../../monitoring/space-monitor.ts";
 
 interface StageInput extends Pick<PeerJoinOptions, "releasePeerPort"> {
@@ -94,14 +93,12 @@ export function openDisk(
   { path }: DataDirectory,
   { config, log, monitoring, turns }: Context,
 ): Promise<NodeDisk> {
-  const slowDisk = new SlowDisk(log, config.electionMs);
   return openNodeDisk({
     path,
     fail: (_error, what) => failStop(log, new StorageError(what)),
     onSync: (ms) => {
       turns.begin("the work after a disk write");
-      slowDisk.onSync(ms);
-      monitoring.fsyncs.observe(performance.now(), ms);
+      monitoring.onSync(ms);
     },
     bytesMax: config.diskQuotaBytes,
     onFull: warnOfFullDisk(log),
