@@ -3,6 +3,7 @@ groups:
   - name: quorate
     rules:
       # A node without the metric counts as having no leader, for an hour after its last scrape.
+      # So this also fires for a removed or renamed job, and keeps firing if no cluster is left.
       - alert: QuorateNoLeader
         expr: >-
           max by (job) (etcd_server_has_leader{job=~"quorate.*"} or 0 * max_over_time(up{job=~"quorate.*"}[1h])) == 0

@@ -5,7 +5,7 @@ import type { Brand } from "./brand.ts";
 export type Millis = Brand<number, "Millis">;
 
 export interface Clock {
-  /** Monotonic time. It may stop while the machine is suspended. */
+  /** Monotonic time. It may stop while the machine is suspended, and so may TTLs and schedules. */
   now(): Millis;
   /** The CPU time of the process in milliseconds. A simulated process is never throttled. */
   cpuTime?(): number;

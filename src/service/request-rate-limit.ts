@@ -43,7 +43,8 @@ export class RequestRateLimit {
 
   /**
    * Counts a request as soon as the limit allows it, after those that already wait. Returns null if
-   * that is now. The promise rejects if the scope closes first.
+   * that is now. The promise rejects if the scope closes first. The etcd API's stream messages and
+   * sign-ins wait in this way.
    */
   takeInTurn(actor: Actor, scope: Pick<RequestScope, "onClose">): Promise<void> | null {
     const who = nameOf(actor);

@@ -1,12 +1,14 @@
-/** The commands of docs/UNDO.md print what the page shows. */
+/** The commands of docs/UNDO.md, and those for quotas in docs/OPERATIONS.md, work as shown. */
 import { expect, onTestFinished, test } from "vitest";
 import { CliFixture } from "../cli/fixture.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
-import { blocksOf, stepsOf, textOf, withoutTimes } from "./manual.ts";
+import { blocksOf, sectionOf, stepsOf, textOf, withoutTimes } from "./manual.ts";
 
-const page = textOf("docs/UNDO.md");
+/** The examples of quotas measure the keys that the undo guide leaves behind. */
+const quotas = sectionOf(textOf("docs/OPERATIONS.md"), "Full quota or disk");
+const page = textOf("docs/UNDO.md") + quotas;
 
-test("the examples of the undo guide print the documented output", async () => {
+test("the examples of undo and quotas print the documented output", async () => {
   const cli = await CliFixture.start();
   onTestFinished(() => cli.end());
   const folder = `${temporaryFolder()}/`;

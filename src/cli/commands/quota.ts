@@ -114,6 +114,7 @@ async function set(
   const { eachChild = false } = flags;
   const isThis = (quota: Quota) =>
     quota.prefix === prefix && quota.keyEncoding === undefined && quota.eachChild === eachChild;
+  // This is not atomic: of two concurrent commands, the later one replaces both limits.
   const old = (await client.quotas.list()).find(isThis);
   const bytes = newLimit(flags.bytes, old?.maxBytes);
   const keys = newLimit(flags.keys, old?.maxKeys);

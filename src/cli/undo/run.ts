@@ -142,6 +142,7 @@ function summaryOf(
   const isOnePrefix = prefixes.length === 1 && keys.length === 0;
   const prefix = isOnePrefix ? prefixes[0] : null;
   const columns = { prefix, ...revisions, ...countFields(counts), ...outcome };
+  // `to_time` is the time of `to_revision`. It is null for an etcd snapshot, which has no times.
   const data = { ...columns, locks: counts.locks, to_time: source.time, change: flags.change };
   return [data, Object.values(columns)] as const;
 }

@@ -102,7 +102,8 @@ async function write(writing: Writing, steps: readonly Step[]): Promise<number |
     const { code, status } = error as Failure;
     if (code === "LEASE_NOT_FOUND") return "lease_ended";
     if (code === "PERMISSION_DENIED" && steps.some(({ lease }) => lease !== null)) {
-      // The denial of a key, unlike that of a lease, stops the undo.
+      // The denial of a key, unlike that of a lease, stops the undo. A lease is denied if the user
+      // may not write its other keys, which the preview does not detect.
       await dryRun(writing.send, steps.map(withoutLease));
       return "lease_denied";
     }

@@ -330,7 +330,8 @@ export function lockReasonOf(
   if (!isLockKey(key, lease)) return null;
   if (LOCK_KEY.test(key) || Number(lease) > COUNTED_LEASE_ID_MAX) return "lock";
   const name = key.slice(key.lastIndexOf("/") + 1);
-  // One digit is also the id in decimal. The key of a lock has no value.
+  // One digit is also the id in decimal. The key of a lock has no value. That of an election has
+  // one, so it counts as an ordinary key if its client has chosen a lease id below 10.
   if (/^\d$/.test(name)) return hasValue ? null : "maybe_lock";
   const isCommonName = /^(\d+|[a-f])$/.test(name);
   return isCommonName ? "maybe_lock" : "lock";

@@ -4,6 +4,7 @@
  * A fixed limit would cap the throughput of a disk with slow syncs, so that its node would fall
  * ever further behind. But a batch is a copy of its entries, and its first write waits for its
  * last. So batches grow only while syncs are slow, and only as far as they share the cost of one.
+ * A follower still falls behind if clients write over half of its largest batch during each sync.
  */
 import { currentValue, type Limit } from "../../lib/limit.ts";
 

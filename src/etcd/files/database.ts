@@ -33,6 +33,7 @@ const EVERYTHING: ScanOptions = { isWanted: () => true, valueBytesMax: VALUE_BYT
 export class EtcdDatabase {
   readonly bolt: BoltReader;
   readonly keys: KeyScan;
+  /** A Map holds at most 16 million entries, which limits the leases of a database. */
   readonly leases = new Map<LeaseId, LeaseRecord>();
   readonly auth: AuthData;
   /** One line for the operator about each item that the conversion omits or changes. */

@@ -1,7 +1,7 @@
 /**
  * The server's side of an HTTP/2 connection (RFC 9113), without push and priorities. It is a pure
  * state machine: bytes go in by `receive`, bytes come out by `takeOutput`, and time is an argument
- * of `tick`.
+ * of `tick`. A client selects HTTP/2 by ALPN or by prior knowledge, but not by `Upgrade: h2c`.
  */
 import { FloodGuard, SETTINGS_COST } from "./flood-guard.ts";
 import { checkSize, type Frame, FrameReader } from "./frame-reader.ts";

@@ -1,4 +1,9 @@
-/** How a node divides its memory. The parts of `requests` are in src/net/request/memory.ts. */
+/**
+ * How a node divides its memory. The parts of `requests` are in src/net/request/memory.ts.
+ *
+ * No part covers the kernel's socket buffers, although a memory limit under cgroup v2 counts them.
+ * Many stalled watches therefore need more memory, or a lower `--client-connections`.
+ */
 import { getHeapStatistics } from "node:v8";
 import { machineMemoryBytes } from "../process/heap-limit.ts";
 import type { Config } from "./config.ts";

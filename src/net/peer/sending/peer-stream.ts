@@ -7,7 +7,9 @@
  * buffers on the way accept megabytes at once.
  *
  * A receiver reports at most four times in an election timeout: with a frame on a stream, and with
- * the interim response 102 for a request.
+ * the interim response 102 for a request. An HTTP proxy between the members hides the progress of
+ * a request, so fixed limits then apply: 10 s for each MiB of a snapshot, and four election
+ * timeouts for a forwarded write.
  */
 import type { Duplex } from "node:stream";
 import { MalformedError } from "../../../lib/bytes.ts";
