@@ -62,6 +62,23 @@ describe("the check of scripts", () => {
   });
 
   test.for([
+    "cp -r $DATA_DIR/member/snap/db copy",
+    "cp -a $MEMBER/snap copy",
+    "tar -cf copy $MEMBER/snap/db",
+  ])("finds %s, which succeeds after a swap, but saves no data", (line) => {
+    const folder = folderWith({ "member/snap/db": "the-keys", "member/wal/0-0.wal": "log" });
+    const savesData = () => {
+      expect(sh(folder, `DATA_DIR=. MEMBER=member; rm -rf copy; ${line}`).status).toBe(0);
+      return sh(folder, "grep -rq the-keys copy").status === 0;
+    };
+    expect(savesData()).toBe(true);
+    retireEtcdData(memberPathsOf(folder));
+    expect(savesData()).toBe(false);
+    const machine = folderWith({ "etc/cron.daily/backup": line });
+    expect(sh(machine, searchHere).stdout).toBe("./etc/cron.daily/backup\n");
+  });
+
+  test.for([
     '[ -d "$DATA_DIR/member"/snap ]',
     "[ -d $DATA_DIR/member/wal ]",
     "[ -e $MEMBER/snap/db ]",
