@@ -1,6 +1,9 @@
 /**
  * The packages that are bundled into the program. package.json lists them under `builtIn`, and
  * installs them as development dependencies: the installed program needs no other package.
+ *
+ * So that a vulnerability scanner can still find them, the container image and the npm package
+ * describe each of them in the folder `bundled`.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";

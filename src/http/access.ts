@@ -3,6 +3,9 @@
  *
  * Any web page can make a browser send requests to this node. With DNS rebinding, the page can also
  * read the responses.
+ *
+ * A request from another origin cannot use the `fetch` option `credentials: "include"`, or the
+ * header `Quorate-Forward: never`.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import { isIPv4 } from "node:net";

@@ -1,4 +1,8 @@
-/** Writes the audit log as JSON lines to a file or to standard output. See docs/SECURITY.md. */
+/**
+ * Writes the audit log as JSON lines to a file or to standard output. See docs/SECURITY.md.
+ *
+ * A transaction has a line for each comparison and operation.
+ */
 import { fstatSync, openSync } from "node:fs";
 import { stat } from "node:fs/promises";
 import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/promises";

@@ -96,6 +96,13 @@ class Site {
     return output.split("\n").filter((line) => /127\.0\.0\.1.*certificate/.test(line));
   }
 
+  /** Connects to the peer port of n1 with the old certificate of n2, and awaits the refusal. */
+  async expectOldPeerRefused(): Promise<void> {
+    const old = "--cert certs/n2.crt --key certs/n2.key";
+    await this.shell.type(`quorate status ${old} -e https://${this.#peers[0]}`);
+    await this.#nodes[0].waitForLog(/^refused: .* at --peer-listen: .*untrusted CA/);
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#nodes.map((node) => node.kill()));
     await this.shell[Symbol.asyncDispose]();
@@ -134,6 +141,7 @@ test("a running cluster moves to a new CA, and then refuses the old one", async 
   await site.succeed(works);
   expect(await site.refusals(usesOld)).toHaveLength(3);
   await site.succeed("export QUORATE_CACERT=new/ca.crt");
+  await site.expectOldPeerRefused();
   await site.writeAtEachNode();
 
   // Only new connections show that the peer ports, too, have moved to the new CA.

@@ -89,6 +89,8 @@ settings: {}
 
 # RollingUpdate restarts one pod at a time, even if another is down: check first that all are ready.
 # With OnDelete, `helm upgrade` restarts no pod, and prints the commands that evict them.
+# If Kubernetes refuses the change to OnDelete because of the field rollingUpdate, run
+# `kubectl delete statefulset NAME --cascade=orphan`, and upgrade again. The pods keep running.
 updateStrategy:
   type: RollingUpdate
 
@@ -114,6 +116,7 @@ podSecurityContext:
 
 # These have the format of a pod's env, volumes and volumeMounts.
 # A variable replaces one that `settings` sets, and the chart's QUORATE_ENDPOINTS or QUORATE_CACERT.
+# For an S3 server with a private CA, mount the CA's certificate, and name it in AWS_CA_BUNDLE.
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []

@@ -1,4 +1,10 @@
-/** Rebuilds the state at a time or revision from a full backup and the log archive after it. */
+/**
+ * Rebuilds the state at a time or revision from a full backup and the log archive after it.
+ *
+ * A state in a gap of the archive is refused, and so is a time that a wrong clock has made
+ * ambiguous. For a time after the end of the archive, a restore takes the last state and warns. An
+ * undo refuses such a time, because it could delete keys that existed then.
+ */
 import { type LogRange, WallClocks } from "../../core/kv/mvcc/wall-clocks.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import { MalformedError, NewerFormatError } from "../../lib/bytes.ts";

@@ -1,4 +1,11 @@
-/** Selects a timeline in a backup location, by backup name, cluster id or lineage. */
+/**
+ * Selects a timeline in a backup location, by backup name, cluster id or lineage.
+ *
+ * A revision that two clusters have used, after `--keep-revisions`, selects the new cluster, unless
+ * a backup of the old one is named. `history --from` also reads the writes that a restore has
+ * discarded. `undo --from` reads the timeline of the running cluster, and warns if the location has
+ * only another cluster's files.
+ */
 import { statSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { AmbiguousArgumentError, OperatorError } from "../../lib/operator-error.ts";

@@ -1,4 +1,8 @@
-/** Keeps a node without `--backup-recipient` from writing to a location that is encrypted. */
+/**
+ * Keeps a node without `--backup-recipient` from writing to a location that is encrypted.
+ *
+ * Before its first backup, a cluster goes by the newest backup of any cluster in the location.
+ */
 import { AFTER_PARTS } from "../layout/archive-format.ts";
 import { type ArchivePlace, lastRecipientsOf, list, type Tail } from "../layout/archive-survey.ts";
 import { clusterIdOfBackup } from "../targets/target.ts";

@@ -1,4 +1,9 @@
-/** `quorate restore`: creates the data directory of one member of a new cluster from a backup. */
+/**
+ * `quorate restore`: creates the data directory of one member of a new cluster from a backup.
+ *
+ * To compare a restored cluster with its source, call `GET /v1/admin/hash` before its first write,
+ * and the same route with `?revision=N` on the source, where N is the printed revision.
+ */
 import type { Command } from "commander";
 import { identityOption, outputOption } from "../arguments/global-options.ts";
 import { Output, type OutputFlags } from "../output/output.ts";

@@ -2,6 +2,10 @@
  * The steps of an import. A snapshot gives the exact state of etcd at one revision, and a watch
  * from the next revision gives the rest. If etcd compacts what the watch needs, a new snapshot is
  * copied.
+ *
+ * If etcd has compacted its history, the target is compacted at the same revision, unless it has
+ * keys or history outside the prefix, or keys that `--delete-extra` deletes. The import then warns,
+ * because a watch that resumes before that revision can miss changes.
  */
 import { Code, ConnectError, createClient } from "@connectrpc/connect";
 import { textToByteString } from "../../lib/buffer.nodejs.ts";

@@ -11,6 +11,12 @@
  *
  * Quotas and revision bumps are encoded as format 1, although the first build of 0.1.0 cannot read
  * them. A state with either follows at least the rules of format 2.
+ *
+ * A node recognizes the data of a newer release by a newer configuration, state or command format,
+ * by an unknown kind of log entry, or by an unknown flag in a batch. It would mistake other changes
+ * for damage. So a new type of snapshot chunk must raise the state format, and a new flag of a
+ * member the configuration format. A new version in the header of the log or of a snapshot first
+ * needs a new field in identity.json, which older releases refuse before they read the header.
  */
 import { type ByteReader, ByteWriter } from "../../lib/bytes.ts";
 import type { LeaseId } from "./mvcc/version.ts";

@@ -13,6 +13,8 @@
  * A node that is killed leaves the directory `lock-*` behind in its data directory. If the program
  * `flock` is not available to the next process, that process cannot tell whether the data directory
  * is still locked. The process then refuses to start, and tells you which directory to remove.
+ *
+ * On systems other than Linux, a data directory with a long path needs a writable /tmp.
  */
 import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";

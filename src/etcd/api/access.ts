@@ -1,4 +1,9 @@
-/** Authenticates and admits calls. Each operation is later authorized against its keys. */
+/**
+ * Authenticates and admits calls. Each operation is later authorized against its keys.
+ *
+ * Without a leader, a Range fails after half of its deadline, and a lease keep-alive after one
+ * election timeout, so that the client has time to try another node.
+ */
 import type { DescMethod } from "@bufbuild/protobuf";
 import type { AuthInfo } from "../../core/kv/auth/users.ts";
 import type { AuthRequest } from "../../service/auth/credentials.ts";

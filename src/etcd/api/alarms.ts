@@ -1,4 +1,8 @@
-/** Maps the cluster's alarms to etcd's Alarm API. */
+/**
+ * Maps the cluster's alarms to etcd's Alarm API.
+ *
+ * Unlike etcd, a node without a leader lists the alarms that it knows.
+ */
 import type { Alarm } from "../../core/kv/alarms.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import type { Call } from "../../net/request/call.ts";

@@ -1,4 +1,9 @@
-/** etcd's Auth service. Users, roles and tokens are shared with the HTTP API. */
+/**
+ * etcd's Auth service. Users, roles and tokens are shared with the HTTP API.
+ *
+ * `authRevision` can grow faster than in etcd. Unlike in etcd, even an empty transaction needs a
+ * user while authentication is enabled.
+ */
 import { textToByteString } from "../../lib/buffer.nodejs.ts";
 import type { AuthChange } from "../../core/kv/auth/change.ts";
 import { BCRYPT_COST_MAX, bcryptCostOf } from "../../core/kv/auth/password-hash.ts";

@@ -1,4 +1,8 @@
-/** Reads JSON gateway requests: one object, or a sequence of objects for a stream. */
+/**
+ * Reads JSON gateway requests: one object, or a sequence of objects for a stream.
+ *
+ * A body may have twice as many elements as a gRPC request may have fields.
+ */
 import type { IncomingMessage } from "node:http";
 import { type DescMessage, toBinary } from "@bufbuild/protobuf";
 import type { Traffic } from "../../net/grpc/call.ts";

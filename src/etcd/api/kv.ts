@@ -1,4 +1,9 @@
-/** etcd's KV service: keys, transactions and compaction. */
+/**
+ * etcd's KV service: keys, transactions and compaction.
+ *
+ * Unlike in etcd, a Range with `keys_only` also returns the lease of each key. With a `sort_target`
+ * but no `sort_order`, it sorts the keys first, and then applies `limit`.
+ */
 import { TXN_LENGTH_MAX } from "../../core/kv/commands/operation.ts";
 import { type Call, type ReadCall, toReadCall } from "../../net/request/call.ts";
 import { PIECE_BYTES } from "../../net/request/limits.ts";

@@ -1,6 +1,11 @@
 /**
  * The queue of keys behind etcd's locks and elections. Each key contains a lease id, and the oldest
  * key holds the lock. Keys that etcd clients create directly join the same queue.
+ *
+ * Unlike in etcd, a repeated call with the same lease writes the client's key again. The key keeps
+ * its create revision, and thus its place in the queue.
+ *
+ * A waiting call fails as soon as its key is deleted, which also differs from etcd.
  */
 import { prefixRange } from "../../core/kv/mvcc/query.ts";
 import { keyCompare } from "../../service/locks/layout.ts";

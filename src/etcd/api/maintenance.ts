@@ -1,4 +1,9 @@
-/** etcd's Maintenance service. */
+/**
+ * etcd's Maintenance service.
+ *
+ * Unlike in etcd, only the hash of the latest compaction is kept, and a snapshot contains neither
+ * the storage version nor alarms.
+ */
 import { etcdSnapshot, passwordWarning } from "../files/snapshot-writer.ts";
 import { alarmTexts, serveAlarm } from "./alarms.ts";
 import { type Backend, ETCD_VERSION } from "./backend.ts";

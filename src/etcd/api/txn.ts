@@ -1,4 +1,9 @@
-/** Validates transactions by etcd's rules, and converts them to commands. */
+/**
+ * Validates transactions by etcd's rules, and converts them to commands.
+ *
+ * A transaction that puts a key and also deletes a range with that key is always refused. etcd
+ * misses the conflict in some such transactions, and accepts them.
+ */
 import {
   type Compare,
   type CompareTarget,

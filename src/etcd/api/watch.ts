@@ -1,4 +1,10 @@
-/** etcd's Watch service, which multiplexes watches on one stream. */
+/**
+ * etcd's Watch service, which multiplexes watches on one stream.
+ *
+ * If a watch is catching up, or starts at a future revision, a progress request gets its response
+ * once that watch is current. etcd ignores such a request. A watch whose client must sign in again
+ * can get a progress notification before its stream ends, even without `progress_notify`.
+ */
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
 import { BOUND_BYTES_MAX } from "../../core/kv/mvcc/key.ts";

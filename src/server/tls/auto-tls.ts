@@ -3,6 +3,9 @@
  *
  * A replaced certificate and its key stay as `old-*`, so that they can be put back if a wrong clock
  * has caused the replacement.
+ *
+ * A certificate is replaced shortly before it expires, and at a start with a host that it does not
+ * name. Clients that trust the old certificate then need the new one.
  */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { existsSync, renameSync, statSync, writeFileSync } from "node:fs";

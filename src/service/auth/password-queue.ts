@@ -1,4 +1,9 @@
-/** Runs password checks one at a time, and shares both the turns and the queue among addresses. */
+/**
+ * Runs password checks one at a time, and shares both the turns and the queue among addresses.
+ *
+ * The timeout of a request includes its wait in the queue. If the timeout ends first, the request
+ * is not applied, and fails with READ_TIMEOUT, or with DeadlineExceeded in the etcd API.
+ */
 import { must } from "../../lib/assert.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { ServiceError, SignInTimeoutError } from "../../net/request/errors.ts";

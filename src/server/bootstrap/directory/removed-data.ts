@@ -6,6 +6,8 @@
  * member/rejoining/              the successor's files, until the cluster has accepted it
  * member/removed/CLUSTER-EPOCH/  the files of a removed member
  * ```
+ *
+ * Once the member has caught up, only the newest copy from its cluster is kept.
  */
 import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";

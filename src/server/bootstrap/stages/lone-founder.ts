@@ -2,6 +2,9 @@
  * Closes a node that has founded a cluster of its own, when another cluster calls it as a member.
  * Such a node has usually lost its disk, and its flags name no other member. A marker file keeps it
  * closed after a restart, because the caller may be down then.
+ *
+ * A node that was restored, recovered or converted from etcd does not refuse clients for this
+ * reason.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { replaceFile } from "../../../core/storage/disk.ts";

@@ -1,4 +1,9 @@
-/** The directory of `quorate certs`, which holds a CA and the certificates that it has issued. */
+/**
+ * The directory of `quorate certs`, which holds a CA and the certificates that it has issued.
+ *
+ * The revocation list is valid for ten years. Revoking a revoked name again renews the list, but
+ * also revokes any certificate that the name has received since.
+ */
 import { X509Certificate } from "node:crypto";
 import { existsSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
