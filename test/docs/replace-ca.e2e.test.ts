@@ -12,6 +12,12 @@ import { Shell } from "./shell.ts";
 const NAMES = ["n1", "n2", "n3"];
 const section = sectionOf(textOf("docs/SECURITY.md"), "Replace a CA").replace(/^ {3}/gm, "");
 
+const ALL_REFUSE = {
+  output: "quorate: CERTIFICATE_REFUSED: the client's certificate was signed by an untrusted CA",
+  code: 3,
+};
+const SOME_UNTRUSTED = { output: expect.stringContaining("untrusted CA"), code: 6 };
+
 /** The production setup of Getting started. The folder `n1` stands for /etc/quorate on n1. */
 const SETUP = `quorate() { node '${PROGRAM}' "$@"; }
   scp() { local to=\${!#}; to=\${to/root@10.0.0./n}; cp "\${@:1:$#-1}" "\${to/:\\/etc\\/quorate/}"; }
@@ -89,13 +95,6 @@ class Site {
     }
   }
 
-  /** The lines of a failing `quorate status` that name an endpoint and a certificate. */
-  async refusals(command: string): Promise<string[]> {
-    const { output, code } = await this.shell.type(command);
-    expect(code, output).not.toBe(0);
-    return output.split("\n").filter((line) => /127\.0\.0\.1.*certificate/.test(line));
-  }
-
   /** Connects to the peer port of n1 with the old certificate of n2, and awaits the refusal. */
   async expectOldPeerRefused(): Promise<void> {
     const old = "--cert certs/n2.crt --key certs/n2.key";
@@ -119,7 +118,7 @@ test("a running cluster moves to a new CA, and then refuses the old one", async 
   await site.ready();
 
   // Each check fails before its step.
-  expect(await site.refusals(acceptsNew)).toHaveLength(3);
+  expect(await site.shell.type(acceptsNew)).toEqual(ALL_REFUSE);
   await site.copy(trustBoth);
   await site.succeed(acceptsNew);
   await site.writeAtEachNode();
@@ -129,7 +128,7 @@ test("a running cluster moves to a new CA, and then refuses the old one", async 
   );
   // A node restarts with a new certificate, while its peers still have old ones.
   await site.copy(replace.replace("1 2 3", "1"), 1);
-  expect(await site.refusals(presentsNew)).toHaveLength(2);
+  expect(await site.shell.type(presentsNew)).toEqual(SOME_UNTRUSTED);
   await site.restart(0);
   await site.writeAtEachNode();
   await site.copy(replace.replace("1 2 3", "2 3"), 2);
@@ -139,7 +138,7 @@ test("a running cluster moves to a new CA, and then refuses the old one", async 
   await site.succeed(usesOld);
   await site.copy(drop);
   await site.succeed(works);
-  expect(await site.refusals(usesOld)).toHaveLength(3);
+  expect(await site.shell.type(usesOld)).toEqual(ALL_REFUSE);
   await site.succeed("export QUORATE_CACERT=new/ca.crt");
   await site.expectOldPeerRefused();
   await site.writeAtEachNode();
