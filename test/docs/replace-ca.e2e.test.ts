@@ -20,7 +20,10 @@ const SOME_UNTRUSTED = { output: expect.stringContaining("untrusted CA"), code: 
 
 /** The production setup of Getting started. The folder `n1` stands for /etc/quorate on n1. */
 const SETUP = `quorate() { node '${PROGRAM}' "$@"; }
-  scp() { local to=\${!#}; to=\${to/root@10.0.0./n}; cp "\${@:1:$#-1}" "\${to/:\\/etc\\/quorate/}"; }
+  scp() {
+    local to=\${!#}; to=\${to/root@10.0.0./n}
+    cp "\${@:1:$#-1}" "\${to/:\\/etc\\/quorate/}"
+  }
   quorate certs create n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3 root &&
   for n in n1 n2 n3; do mkdir $n && cp certs/ca.crt certs/$n.crt certs/$n.key $n; done
   export QUORATE_CACERT=certs/ca.crt QUORATE_CERT=certs/root.crt QUORATE_CERT_KEY=certs/root.key`;
