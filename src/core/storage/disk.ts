@@ -24,7 +24,7 @@ export interface DiskSpace {
    */
   readonly freeOnDisk: number;
   readonly total: number;
-  /** Set if the file system reports no size. The numbers then assume a disk without a limit. */
+  /** Set if the file system reports no size. Only `--disk-quota-bytes` then limits the disk. */
   readonly isUnknown?: boolean;
 }
 

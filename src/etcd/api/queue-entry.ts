@@ -5,6 +5,8 @@
  * is cut off or behind, that delete can come after a retry with the same lease has got the lock
  * elsewhere. So each call puts the key, and the delete requires the mod revision of its own put.
  * A client-side lock reuses the key without a put, so the delete is never repeated or postponed.
+ * As in etcd, a late delete can still release such a lock, and a key whose delete fails stays in
+ * the queue until its lease ends.
  */
 import type { PlainCommand } from "../../core/kv/commands/command.ts";
 import type { Compare } from "../../core/kv/commands/compare.ts";
