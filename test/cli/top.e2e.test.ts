@@ -114,7 +114,9 @@ test.skipIf(!canInject())("names slow disks until they are fast again (needs str
       return FaultInjector.attach(own.member(name).process.pid, "delay_enter=400000");
     }),
   );
-  const detach = async () => void (await Promise.all(injectors.map((one) => one.detach())));
+  const detach = async () => {
+    await Promise.all(injectors.map((one) => one.detach()));
+  };
   onTestFinished(detach);
   const healthAfterWrite = async () => {
     await quorate(["put", "k", "v", ...endpoints]);

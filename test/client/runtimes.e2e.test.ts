@@ -55,6 +55,7 @@ async function run(command: string, variables = {}): Promise<string> {
   );
 }
 
+// This installs Jest and the bundlers, and so needs access to a package registry.
 beforeAll(async () => {
   cpSync(join(import.meta.dirname, "tools"), folder, { recursive: true });
   await run("npm ci --ignore-scripts --no-audit --no-fund --prefer-offline", process.env);
