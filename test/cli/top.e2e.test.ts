@@ -139,7 +139,7 @@ test("fails over to another node when its endpoint is killed", async () => {
   await running.printed("from n1");
   await asked?.kill();
   await running.printed("n1 is unreachable");
-  expect(running.stdout).toMatch(/from n[23]/);
+  await eventually(async () => expect(running.stdout).toMatch(/from n[23]/));
   running.signal("SIGINT");
   expect((await running.ended).code).toBe(130);
 });

@@ -207,7 +207,7 @@ test("a deposed leader stops writing, and leads again later", async () => {
   await until("the instance leads again", leads);
 });
 
-test("a late machine repeats the nightly job only if it has failed, or on the next day", async () => {
+test("a late machine repeats the nightly job only after a failure, or the next day", async () => {
   const [recipe] = commandsOf("Run a nightly job on one machine");
   const job = '#!/bin/sh\necho "$DAY" >>reports\ntest -z "$FAILS"\n';
   writeFileSync(join(cluster.folder, "report.sh"), job, { mode: 0o755 });
