@@ -32,9 +32,15 @@ export class ConsolePage {
     await this.page.evaluate(`location.hash = ${JSON.stringify(hash)}`);
   }
 
-  /** Waits for an element with this text. */
+  /** Waits for an element with this text. The error says what the page shows instead. */
   async shows(text: string | RegExp, selector = "body"): Promise<void> {
-    await this.page.locator(selector, { hasText: text }).first().waitFor();
+    try {
+      await this.page.locator(selector, { hasText: text }).first().waitFor();
+    } catch (error) {
+      const shown = await this.page.innerText("body", { timeout: 5_000 }).catch(String);
+      error.message += `\n${this.page.url()} shows:\n${shown.slice(0, 2_000)}`;
+      throw error;
+    }
   }
 
   button(name: string, within = "body"): Locator {

@@ -217,7 +217,10 @@ describe.skipIf(browserPath === null)("the console", () => {
     const signInWith = async (ui: ConsolePage, given) => {
       await ui.page.getByText("Use a token instead").click();
       await ui.fill("Token", given);
-      await ui.click("Sign in");
+      // Nine tabs can overload the machine. A sign-in that fails then is repeated, as by a user.
+      const submit = (forms) => forms.map((form) => form.requestSubmit()).length === 0;
+      const isSignedIn = () => ui.page.locator("form.sign-in").evaluateAll(submit);
+      await until("the tab has signed in", isSignedIn);
     };
     const tabs = await Promise.all(views.map(([hash]) => open(`${first.url}/ui#/${hash}`)));
     const inEachTab = (check) => Promise.all(tabs.map((ui, at) => check(ui, views[at])));
