@@ -217,10 +217,17 @@ describe.skipIf(browserPath === null)("the console", () => {
     const signInWith = async (ui: ConsolePage, given) => {
       await ui.page.getByText("Use a token instead").click();
       await ui.fill("Token", given);
+      const statuses = [];
+      ui.page.on("response", (response) => {
+        const hasToken = response.request().headers().authorization === `Bearer ${String(given)}`;
+        if (hasToken) statuses.push(response.status());
+      });
       // Nine tabs can overload the machine. A sign-in that fails then is repeated, as by a user.
       const submit = (forms) => forms.map((form) => form.requestSubmit()).length === 0;
       const isSignedIn = () => ui.page.locator("form.sign-in").evaluateAll(submit);
       await until("the tab has signed in", isSignedIn);
+      expect(statuses).toContain(200);
+      expect(statuses).not.toContain(401);
     };
     const tabs = await Promise.all(views.map(([hash]) => open(`${first.url}/ui#/${hash}`)));
     const inEachTab = (check) => Promise.all(tabs.map((ui, at) => check(ui, views[at])));
